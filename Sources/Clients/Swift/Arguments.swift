@@ -30,6 +30,14 @@ package enum Arguments {
         return seconds
     }
 
+    /// A watch's heartbeat interval in seconds.
+    package static func heartbeat(_ interval: Duration) throws(StoreError) -> Int {
+        guard interval >= .seconds(1), interval <= .seconds(60), interval.components.attoseconds == 0 else {
+            throw StoreError(.invalid, "the heartbeat must be a whole number of seconds from 1 to 60")
+        }
+        return Int(interval.components.seconds)
+    }
+
     static func check(timeout: Duration) throws(StoreError) {
         guard timeout > .zero, timeout <= .seconds(86_400) else {
             throw StoreError(.invalid, "the timeout must be greater than 0 and at most 24 hours")

@@ -11,6 +11,7 @@ public struct BatchOperation: Hashable, Sendable {
 
     public let key: String
     package let action: Action
+    package var keepsTTL = false
 
     public static func get(_ key: String) -> BatchOperation { BatchOperation(key: key, action: .get) }
 

@@ -22,6 +22,7 @@ struct BatchItem: BatchPart {
             document.op = "put"
             document.value = Data(try Arguments.value(value)).base64EncodedString()
             document.encoding = "base64"
+            if operation.keepsTTL { document.keepTTL = true }
             if let ttl { document.ttl = try Arguments.seconds(ttl) }
         case .increment(let amount, let ttl):
             document.op = "increment"

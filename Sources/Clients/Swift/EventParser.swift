@@ -5,6 +5,12 @@ package struct EventParser {
         package var data: [UInt8] = []
         /// The id of the last message that had one.
         package var id: String?
+
+        package init(name: String = "", data: [UInt8] = [], id: String? = nil) {
+            self.name = name
+            self.data = data
+            self.id = id
+        }
     }
 
     /// The longest message: a value of 64 MiB as base64.

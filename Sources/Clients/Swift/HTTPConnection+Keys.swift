@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import KVProtocols
 
 /// The requests for one key.
@@ -27,6 +28,11 @@ extension HTTPConnection {
         case .ttl(let ttl):
             request.query = [("ttl", String(try Arguments.seconds(ttl)))]
             request.operation = .put(key, value, ttl: ttl)
+        case .kept:
+            // Earlier releases accept the option only in JSON.
+            request.headers = [("content-type", Reply.jsonType)] + condition.headers
+            let text = Data(value).base64EncodedString()
+            request.body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(text)"}"#.utf8)
         case .until(let time): request.query = [("expires_at", String(time))]
         }
         if condition != .always { request.operation = nil }

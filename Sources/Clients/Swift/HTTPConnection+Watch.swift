@@ -6,14 +6,16 @@ extension HTTPConnection {
     func watch(
         _ target: WatchTarget, after position: String?, _ attempts: Attempts
     ) async throws(StoreError) -> any WatchSource {
+        let heartbeat = try target.heartbeat.map(Arguments.heartbeat)
         let server = try await select(nil, isCautious: true, attempts)
         let address = server.address
-        let query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
+        var query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
+        if let heartbeat { query.append(("heartbeat", String(heartbeat))) }
         let answer: Transport.EventAnswer
         do throws(Silence) {
             answer = try await transport.events(
                 Request(.get, "/watch", query, isTimed: false).target(within: attempts.left), from: address,
-                headers: server.headers, after: position,
+                headers: server.headers, after: position, heartbeatSeconds: heartbeat,
                 within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
@@ -38,7 +40,8 @@ private struct HTTPWatchSource: WatchSource {
         do throws(Silence) {
             guard let event = try await events.next() else { return nil }
             if let kind = Change.Kind(rawValue: event.name) { return .change(kind) { Change(event) } }
-            return event.name == "reset" ? .reset(position: event.id) : .heartbeat(position: event.id)
+            if event.name == "reset" { return .reset(position: event.id) }
+            return .heartbeat(position: event.id, isBehind: event.data.contains(#""behind":true"#.utf8))
         } catch {
             throw StoreError(
                 error.isTransient || error.isCancelled ? .unavailable : .notThisStore,

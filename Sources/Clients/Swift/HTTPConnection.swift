@@ -110,7 +110,7 @@ struct HTTPConnection: StoreConnection {
     }
 
     /// Sends the request once.
-    private func exchange<Result>(
+    func exchange<Result>(
         _ request: Request, _ server: Selection, _ attempts: Attempts, _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         let limit = attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)

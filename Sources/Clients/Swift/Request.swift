@@ -41,6 +41,9 @@ struct Request: Sendable {
     static func path(_ key: String) -> String { "/kv/\(key.percentEncoded)" }
 
     static func json(_ document: some Encodable) throws(StoreError) -> [UInt8] {
-        do { return Array(try JSONEncoder().encode(document)) } catch { throw StoreError(.invalid, "\(error)") }
+        let encoder = JSONEncoder()
+        // Escaped slashes could double the size of base64.
+        encoder.outputFormatting = .withoutEscapingSlashes
+        do { return Array(try encoder.encode(document)) } catch { throw StoreError(.invalid, "\(error)") }
     }
 }

@@ -23,6 +23,11 @@ package protocol StoreConnection: Sendable {
         if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
     ) async throws(StoreError) -> TransactionResult
 
+    /// Sends one request of a session, and returns a result for each step.
+    func session(
+        _ steps: [SessionStep], ttl: Duration, within limit: Duration
+    ) async throws(StoreError) -> [SessionStep.Result]
+
     /// - Parameter cursor: that of the previous page; empty for the first.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
     /// Counts or deletes keys. `total` shows the progress even after an error.
@@ -38,6 +43,8 @@ package protocol StoreConnection: Sendable {
 /// When a written value expires.
 package enum Lifetime: Hashable, Sendable {
     case unlimited
+    /// When the key's current value expires.
+    case kept
     case ttl(Duration)
     /// In milliseconds since 1970. Servers before release 0.3.0 reject it.
     case until(UInt64)

@@ -1,7 +1,9 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
+internal import KVSystem
 internal import NIOCore
 internal import NIOHTTP1
+internal import Synchronization
 
 /// Connections to any server of a cluster, with the credentials that it demands. Each request is sent once. The
 /// connections close with the last user.
@@ -12,14 +14,15 @@ package final class Transport: Sendable {
     private static let connecting = TimeAmount.seconds(2)
     /// The connections to one server. Further concurrent requests wait for a free one.
     private static let connections = 64
-    /// The maximum number of streams. No server allows more, and a further one would wait for ever for another to end.
-    private static let streamsOfServer = 128
-    /// The read timeout of streams, over which the server sends something every second.
-    private static let silence = TimeAmount.seconds(10)
+    /// The streams to one server. There are no more ports, so it is the server that rejects a stream, with a reason.
+    private static let streamsOfServer = 65_535
 
     package let access: Access
     private let requests: HTTPClient
-    private let streams: HTTPClient
+    private let connectTimeout: TimeAmount
+    private let traces: Bool
+    /// By the seconds between heartbeats, from 1 to 60, because a read timeout applies to a whole client.
+    private let streams = Mutex<[Int: HTTPClient]>([:])
 
     /// - Parameter timeout: that of calls. Connecting gives up earlier, so that a write is known to be unsent.
     /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
@@ -29,16 +32,14 @@ package final class Transport: Sendable {
         let group = HTTPClient.defaultEventLoopGroup
         requests = ConnectionSettings(connectTimeout: connecting, connectionsPerHost: Transport.connections)
             .makeClient(on: group.next(), tls: access.encryption, traces: traces)
-        streams = ConnectionSettings(
-            connectTimeout: connecting, readTimeout: Transport.silence,
-            connectionsPerHost: Transport.streamsOfServer
-        ).makeClient(on: group, tls: access.encryption, traces: traces)
+        connectTimeout = connecting
+        self.traces = traces
     }
 
     deinit {
         // The result of the shutdown can't be reported to anyone.
         requests.shutdown { _ in }
-        streams.shutdown { _ in }
+        for client in streams.locked({ Array($0.values) }) { client.shutdown { _ in } }
     }
 
     package enum Method: String, Sendable {
@@ -77,18 +78,20 @@ package final class Transport: Sendable {
     /// Begins to read server-sent events.
     /// - Parameters:
     ///   - id: that of the last event that was read, from which the server continues.
-    ///   - limit: the timeout for the beginning. Afterwards the stream ends after 10 s without data.
+    ///   - heartbeatSeconds: as requested in `target`; 1 by default. Silence for twice that plus 8 s ends the stream.
+    ///   - limit: the timeout for the beginning.
     /// - Returns: the events, or the server's answer in their place.
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
-        within limit: Duration
+        heartbeatSeconds: Int? = nil, within limit: Duration
     ) async throws(Silence) -> EventAnswer {
         var headers = headers + [("accept", "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = fields(headers)
         do {
-            let response = try await streams.execute(request, deadline: .now() + TimeAmount(limit))
+            let client = streamClient(heartbeatSeconds: heartbeatSeconds ?? 1)
+            let response = try await client.execute(request, deadline: .now() + TimeAmount(limit))
             let type = response.headers.first(name: "content-type") ?? ""
             guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
                 return .answer(try await Transport.whole(response))
@@ -102,6 +105,18 @@ package final class Transport: Sendable {
     package enum EventAnswer {
         case events(EventStream)
         case answer(ServerAnswer)
+    }
+
+    private func streamClient(heartbeatSeconds: Int) -> HTTPClient {
+        streams.locked { clients in
+            if let client = clients[heartbeatSeconds] { return client }
+            let client = ConnectionSettings(
+                connectTimeout: connectTimeout, readTimeout: .seconds(Int64(2 * heartbeatSeconds + 8)),
+                connectionsPerHost: Transport.streamsOfServer
+            ).makeClient(on: HTTPClient.defaultEventLoopGroup, tls: access.encryption, traces: traces)
+            clients[heartbeatSeconds] = client
+            return client
+        }
     }
 
     private func fields(_ headers: [(String, String)]) -> HTTPHeaders {

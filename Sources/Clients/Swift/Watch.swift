@@ -60,6 +60,22 @@ extension StoreClient {
     public func watch(key: String, after position: String? = nil, values: Bool = true) -> Watch {
         Watch(connection, WatchTarget(text: key, isKey: true, values: values), after: position)
     }
+
+    /// Like `watch(_:after:values:)`, with fewer heartbeats, which makes an idle watch cheaper.
+    ///
+    /// `heartbeat` is a whole number of seconds from 1 to 60. A silent server is noticed after twice that time plus
+    /// 8 s. The watch throws `invalid` for another value, and at a server before release 0.5.0.
+    public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true, heartbeat: Duration)
+        -> Watch
+    {
+        Watch(
+            connection, WatchTarget(text: prefix, isKey: false, values: values, heartbeat: heartbeat), after: position)
+    }
+
+    /// Like `watch(_:after:values:heartbeat:)`, for exactly one key.
+    public func watch(key: String, after position: String? = nil, values: Bool = true, heartbeat: Duration) -> Watch {
+        Watch(connection, WatchTarget(text: key, isKey: true, values: values, heartbeat: heartbeat), after: position)
+    }
 }
 
 /// The changes of keys, until the task that reads them is cancelled.
@@ -177,7 +193,7 @@ public final class Watch: AsyncSequence, Sendable {
                 throw StoreError(.notThisStore, "the server sent an invalid change event")
             }
             return .change(change)
-        case .heartbeat(let position):
+        case .heartbeat(let position, _):
             if let position { place.locked { $0 = Place(position: position, next: position) } }
             return nil
         }

@@ -4,6 +4,8 @@ package struct WatchTarget: Sendable {
     package let text: String
     package let isKey: Bool
     package let values: Bool
+    /// `nil` for the server's default.
+    package var heartbeat: Duration?
 }
 
 /// One message of a watch's stream.
@@ -11,7 +13,8 @@ package enum WatchItem: Sendable {
     case reset(position: String?)
     /// `decode` returns `nil` for an invalid message.
     case change(Change.Kind, decode: @Sendable () -> Change?)
-    case heartbeat(position: String?)
+    /// `isBehind`: the stream is still catching up, or cannot follow a partition.
+    case heartbeat(position: String?, isBehind: Bool)
 }
 
 /// One stream of a watch, for one reader. It closes when it is released.

@@ -95,6 +95,12 @@ package struct BatchDocument: Codable, Hashable, Sendable {
         package var ttl: Double?
         /// What an increment adds; 1 when absent.
         package var by: Int64?
+        package var keepTTL: Bool?
+
+        private enum CodingKeys: String, CodingKey {
+            case op, key, value, encoding, ttl, by
+            case keepTTL = "keep_ttl"
+        }
 
         package init(
             op: String, key: String, value: String? = nil, encoding: String? = nil, ttl: Double? = nil,
@@ -133,8 +139,11 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
         package var code: String?
         package var acked: Int?
         package var outcome: String?
+        /// Only in the response to `POST /session`.
+        package var receipt: String?
 
         private enum CodingKeys: String, CodingKey {
+            case receipt
             case op, key, status, value, encoding, version, acks, required, type, title, detail, code, acked, outcome
             case expiresAt = "expires_at"
         }

@@ -20,6 +20,8 @@ import Testing
             for _ in 0..<2 { try await Self.transaction(store) }
             #expect(try await store.get("{cart8}items")?.value == Array("1".utf8))
             try await Self.changes(store)
+            try await Self.sessionAndView(store)
+            #expect(try await store.get("services/web/1") == nil)
         }
         let root = Repository.root
         let page = try String(contentsOf: root.appending(path: "Sources/Clients/Swift/README.md"), encoding: .utf8)
@@ -27,7 +29,7 @@ import Testing
         let examples = page.components(separatedBy: "```swift\n").dropFirst().map {
             $0.components(separatedBy: "```")[0]
         }
-        #expect(examples.count == 6)
+        #expect(examples.count == 8)
         for example in examples {
             // Where the servers are is different here.
             let lines = Self.withoutIndentation(example).drop { $0.contains("StoreClient(") }
@@ -37,6 +39,20 @@ import Testing
 
     private static func withoutIndentation(_ text: String) -> [String] {
         text.split(separator: "\n").map { $0.trimmingCharacters(in: .whitespaces) }
+    }
+
+    private static func sessionAndView(_ store: StoreClient) async throws {
+        try await store.withSession(ttl: .seconds(10)) { session in
+            try await session.put("services/web/1", "10.0.0.7:80")
+            // Serve requests here.
+            for loss in session.lost { print(loss.key, loss.reason) }
+        }
+        try await store.withView("jobs/") { view in
+            for try await jobs in view {
+                print(jobs.entries.map(\.key), jobs.isCurrent ? "" : "(stale)")
+                if jobs["jobs/9"] != nil { break }
+            }
+        }
     }
 
     private static func keys(_ store: StoreClient) async throws {

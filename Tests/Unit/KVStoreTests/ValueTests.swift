@@ -155,6 +155,9 @@ private final class FailingConnection: StoreConnection {
     func ttl(_: String) throws(StoreError) -> Expiry? { throw unused }
     func setTTL(_: String, _: Duration?, _: StoreClient.Condition) throws(StoreError) -> Expiry? { throw unused }
     func batch(_: [BatchOperation]) throws(StoreError) -> [BatchResult] { throw unused }
+    func session(_: [SessionStep], ttl: Duration, within: Duration) throws(StoreError) -> [SessionStep.Result] {
+        throw unused
+    }
     func page(of: ListingRequest, after: String) throws(StoreError) -> ListingPage { throw unused }
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
     func watch(_: WatchTarget, after: String?, _: Attempts) throws(StoreError) -> any WatchSource { throw unused }

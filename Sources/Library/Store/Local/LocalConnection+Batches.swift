@@ -14,10 +14,12 @@ extension LocalConnection {
         let key: String
         private let place: Key
         private let action: BatchOperation.Action
+        private let keepsTTL: Bool
         private var seconds: Double?
 
         init(_ operation: BatchOperation) throws(StoreError) {
             (key, place, action) = (operation.key, try Arguments.key(operation.key), operation.action)
+            keepsTTL = operation.keepsTTL
             switch action {
             case .put(let value, let ttl):
                 _ = try Arguments.value(value)
@@ -38,7 +40,9 @@ extension LocalConnection {
             switch action {
             case .get: .get(place)
             case .delete: .delete(place, .none)
-            case .put(let value, _): .put(place, value: value, expiresAt: TimeToLive.expiry(seconds), .none)
+            case .put(let value, _):
+                .put(
+                    place, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(seconds), .none)
             case .increment(let amount, _): .increment(place, by: amount, expiresAt: TimeToLive.expiry(seconds))
             }
         }

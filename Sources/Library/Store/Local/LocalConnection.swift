@@ -83,6 +83,7 @@ struct LocalConnection: StoreConnection {
         var (seconds, expiresAt): (Double?, UInt64?) = (nil, nil)
         switch lifetime {
         case .unlimited: break
+        case .kept: return try await putKeepingExpiry(.put(key, value: value, expiresAt: 0, Condition(condition)))
         case .ttl(let ttl): seconds = try Arguments.seconds(ttl)
         case .until(let time): expiresAt = time
         }
@@ -90,6 +91,21 @@ struct LocalConnection: StoreConnection {
             .put(key, value: value, expiresAt: expiresAt ?? TimeToLive.expiry(seconds), Condition(condition))
         }
         return try required(result.version)
+    }
+
+    /// Unlike `Operation.keptExpiry`, this works at every cluster level, as it does over HTTP.
+    private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
+        try await retrying(isWrite: true) { attempt throws(StoreError) in
+            let (answer, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+                service throws(ServiceError) in
+                try await service.execute(
+                    operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
+                    timeout: attempt.nodeMilliseconds, as: Self.grant, lease: MemoryLease(service.responses))
+            }
+            let result = BatchResult(answer.outcome, of: operation, isAlone: true)
+            if let error = result.error { throw error }
+            return try required(result.version)
+        }
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {

@@ -97,7 +97,8 @@ private final class LocalWatch: WatchSource {
                 var items = news.changes.indices.map { item(news, $0, values: values) }
                 var bytes = news.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
                 if let mark = positions.mark(after: news) {
-                    items.append(mark.isReset ? .reset(position: mark.id) : .heartbeat(position: mark.id))
+                    items.append(
+                        mark.isReset ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: false))
                     bytes += mark.id?.utf8.count ?? 0
                 }
                 if !items.isEmpty { await queue.add(items, dataBytes: bytes) }
@@ -105,7 +106,9 @@ private final class LocalWatch: WatchSource {
         } catch {
             failure = error
         }
-        if let mark = positions.lastMark() { await queue.add([.heartbeat(position: mark.id)], dataBytes: 0) }
+        if let mark = positions.lastMark() {
+            await queue.add([.heartbeat(position: mark.id, isBehind: true)], dataBytes: 0)
+        }
         queue.finish(throwing: failure)
     }
 

@@ -1,0 +1,88 @@
+internal import FoundationEssentials
+internal import KVDocuments
+internal import KVProtocols
+
+extension HTTPConnection {
+    func session(
+        _ steps: [SessionStep], ttl: Duration, within limit: Duration
+    ) async throws(StoreError) -> [SessionStep.Result] {
+        let document = SessionDocument(ttl: try Arguments.seconds(ttl), operations: steps.map { .init($0) })
+        let headers = [("content-type", Reply.jsonType)]
+        var request = Request(.post, "/session", headers: headers, body: try Request.json(document), isWrite: true)
+        var attempts = Attempts(within: limit)
+        return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
+            var server = try await select(nil, isCautious: true, attempts)
+            // The session has already left time for another server.
+            server.leavesTime = false
+            do throws(StoreError) {
+                return try await exchange(request, server, attempts) { reply throws(StoreError) in
+                    try results(of: document.operations, in: reply)
+                }
+            } catch {
+                guard error.code == "unknown_path" else { throw error }
+                // A load balancer may choose another node only for a new connection.
+                request.headers = headers + [("connection", "close")]
+                let failure = StoreError(
+                    .notApplied, "\(server.address) does not support sessions; upgrade the nodes to 0.5.0 or later",
+                    code: "sessions_unsupported")
+                report(failure, at: server.address)
+                throw failure
+            }
+        }
+    }
+
+    private func results(
+        of operations: [SessionDocument.Operation], in reply: Reply
+    ) throws(StoreError) -> [SessionStep.Result] {
+        let documents = try reply.document(BatchResultsDocument.self).results
+        let results = zip(operations, documents).compactMap { $0.result($1) }
+        guard results.count == operations.count, documents.count == operations.count else { throw reply.isForeign() }
+        // The node may be cut off from a leader that other nodes can reach.
+        for case .failed(let error) in results { report(error, at: reply.address) }
+        return results
+    }
+}
+
+/// The body of `POST /session`.
+private struct SessionDocument: Encodable {
+    struct Operation: Encodable {
+        let op: String
+        let key: String
+        var value: String?
+        var encoding: String?
+        var receipt: String?
+
+        init(_ step: SessionStep) {
+            key = step.key.description
+            switch step.action {
+            case .put(let bytes):
+                op = "put"
+                value = Data(bytes).base64EncodedString()
+                encoding = "base64"
+            case .renew(let last):
+                op = "renew"
+                receipt = last
+            case .delete(let last):
+                op = "delete"
+                receipt = last
+            }
+        }
+
+        /// `nil` if the document is not a result of this operation.
+        func result(_ result: BatchResultsDocument.Result) -> SessionStep.Result? {
+            guard result.op == op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
+            return switch result.status {
+            case 200 where op != "delete": result.receipt.map { .held(receipt: $0) }
+            case 204 where op == "delete": .deleted
+            case 404 where op != "put": .gone
+            case 412 where op != "put": .replaced
+            case 409 where op != "put" && result.code == "receipt_outdated":
+                result.receipt.map { .outdated(receipt: $0) }
+            default: Reply.failure(ProblemDocument(result), isWrite: true, version: nil).map { .failed($0) }
+            }
+        }
+    }
+
+    let ttl: Double
+    let operations: [Operation]
+}

@@ -1,0 +1,24 @@
+/// A key that its session no longer keeps alive.
+public struct LostKey: Hashable, Sendable, CustomStringConvertible {
+    public enum Reason: String, Hashable, Sendable {
+        /// The key expired, or another writer deleted it.
+        case gone
+        /// Another writer replaced the key.
+        case replaced
+        /// No write was confirmed for a whole TTL, or a put had an unknown outcome. The key may exist until it expires.
+        case unconfirmed
+    }
+
+    public let key: String
+    public let reason: Reason
+    /// The last error of a request for an unconfirmed key, if there was one.
+    public let cause: StoreError?
+
+    public var description: String {
+        switch reason {
+        case .gone: "\(key) expired or was deleted"
+        case .replaced: "\(key) was replaced by another writer"
+        case .unconfirmed: "\(key) was not confirmed in time" + (cause.map { " (\($0.message))" } ?? "")
+        }
+    }
+}

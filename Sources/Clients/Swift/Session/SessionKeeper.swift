@@ -1,0 +1,103 @@
+internal import KVProtocols
+
+/// Sends the requests that a session's ledger asks for.
+struct SessionKeeper: Sendable {
+    let ledger: Monitor<SessionLedger>
+    private let connection: any StoreConnection
+    private let ttl: Duration
+
+    init(_ connection: any StoreConnection, ttl: Duration) {
+        self.connection = connection
+        self.ttl = ttl
+        ledger = Monitor(SessionLedger(ttl: ttl))
+    }
+
+    /// The timeout of a renewal or delete. After a hung node, it leaves time for a whole request to another.
+    private var requestLimit: Duration { min(ttl / 4, connection.timeout / 2) }
+
+    /// Reads the ledger with overdue keys marked as lost, so that a loss never depends on a timer or a response.
+    func current<Value: Sendable>(_ read: (SessionLedger) -> Value) -> Value {
+        ledger.update { ledger in
+            ledger.expire(.now)
+            return read(ledger)
+        }
+    }
+
+    /// Renews until the ledger is closed. Requests overlap, so that retries do not delay the other keys.
+    func renew() async {
+        await withDiscardingTaskGroup { group in
+            while !ledger.read(\.isClosed) {
+                let (steps, next) = ledger.update { ($0.beginRenewals(.now), $0.nextRenewal) }
+                if !steps.isEmpty { group.addTask { _ = await send(steps, within: requestLimit) } }
+                await ledger.wait(until: next) { $0.isClosed || $0.nextRenewal != next }
+            }
+        }
+    }
+
+    func put(_ values: [Key: [UInt8]]) async throws(StoreError) {
+        var rest = values
+        var attempts = Attempts(within: connection.timeout)
+        while !rest.isEmpty {
+            await waitForIdle(Set(rest.keys), until: attempts.deadline)
+            if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
+            let steps = try ledger.update { $0.beginPuts(rest, .now) }.get()
+            // A slow partition holds back the receipts of all keys, which must arrive in time for a renewal.
+            let limit = min(ttl / 2, attempts.share(isWrite: true, leavesTime: true))
+            // Cancelling the request would lose the receipts that are needed to delete the keys.
+            let results = await Task { await send(steps, within: limit) }.value
+            var errors: [StoreError] = steps.isEmpty ? [Self.busy] : []
+            for (step, result) in zip(steps, results) {
+                if case .failed(let error) = result { errors.append(error) } else { rest[step.key] = nil }
+            }
+            guard
+                let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isPassing })
+                    ?? errors.first
+            else {
+                attempts.succeeded()
+                continue
+            }
+            guard error.isPassing, await attempts.pause() || Task.isCancelled else { throw error }
+        }
+    }
+
+    /// Unknown outcomes are retried too, because a delete is conditional on its receipt.
+    /// - Returns: the error if some keys are left to expire.
+    func delete(_ keys: Set<Key>) async -> StoreError? {
+        var rest = keys
+        var attempts = Attempts(within: min(ttl, connection.timeout))
+        var failure = Self.busy
+        repeat {
+            let steps = ledger.update { $0.beginDeletes(rest) }
+            var errors: [StoreError] = []
+            for case .failed(let error) in await send(steps, within: min(requestLimit, attempts.left)) {
+                errors.append(error)
+                if !failure.mayHaveHappened { failure = error }
+            }
+            rest = ledger.read { rest.filter($0.needsDelete) }
+            if rest.isEmpty { return nil }
+            if !errors.isEmpty {
+                guard errors.contains(where: { $0.isPassing || $0.kind == .outcomeUnknown }), await attempts.pause()
+                else { break }
+            }
+            await waitForIdle(rest, until: attempts.deadline)
+        } while !Task.isCancelled && ContinuousClock.now < attempts.deadline
+        return Task.isCancelled ? .cancellation(isWrite: true, isSent: failure.mayHaveHappened) : failure
+    }
+
+    private static let busy = StoreError(.notApplied, "an earlier request for the key is still in flight; retry later")
+
+    private func waitForIdle(_ keys: Set<Key>, until deadline: ContinuousClock.Instant) async {
+        await ledger.wait(until: deadline) { !keys.isSubset(of: $0.busy) }
+    }
+
+    private func send(_ steps: [SessionStep], within limit: Duration) async -> [SessionStep.Result] {
+        guard !steps.isEmpty else { return [] }
+        let sentAt = ContinuousClock.now
+        let results: [SessionStep.Result]
+        do { results = try await connection.session(steps, ttl: ttl, within: limit) } catch {
+            results = steps.map { _ in .failed(error) }
+        }
+        ledger.update { $0.finish(steps, results, sentAt: sentAt, .now) }
+        return results
+    }
+}

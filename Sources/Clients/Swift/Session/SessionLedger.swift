@@ -1,0 +1,160 @@
+internal import KVProtocols
+
+/// The rules of a session, without I/O or a clock: which requests to send, and which keys are lost.
+///
+/// Every step that a `begin` method returns must be passed to `finish`. Until then its key gets no other step.
+struct SessionLedger: Sendable {
+    typealias Instant = ContinuousClock.Instant
+
+    static let maximumKeys = 1_000
+    static let maximumValueBytes = 64 << 10
+    /// As base64, this fits the smallest body limit that a cluster can have.
+    private static let requestBytes = 512 << 10
+
+    private struct Holding {
+        var receipt: String
+        /// One TTL after the last confirmed write was sent.
+        var deadline: Instant
+        var renewAt: Instant
+        var isRetry = false
+        /// Whether a renewal with this receipt has an unknown outcome.
+        var isInDoubt = false
+        /// The program has deleted the key, so it is neither renewed nor reported.
+        var isAbandoned = false
+        var failure: StoreError?
+    }
+
+    let ttl: Duration
+    private var holdings: [Key: Holding] = [:]
+    private(set) var busy: Set<Key> = []
+    /// Oldest first, and at most `maximumKeys`.
+    private(set) var lost: [LostKey] = []
+    private(set) var isClosed = false
+
+    init(ttl: Duration) { self.ttl = ttl }
+
+    /// When the first key is lost, unless it is renewed.
+    var deadline: Instant? { holdings.values.lazy.filter { !$0.isAbandoned }.map(\.deadline).min() }
+    var nextRenewal: Instant? { renewable.lazy.map(\.value.renewAt).min() }
+
+    private var renewable: [(key: Key, value: Holding)] {
+        isClosed ? [] : holdings.filter { !$0.value.isAbandoned && !busy.contains($0.key) }
+    }
+
+    func holds(_ key: Key) -> Bool { holdings[key]?.isAbandoned == false }
+    func needsDelete(_ key: Key) -> Bool { holdings[key] != nil || busy.contains(key) }
+
+    mutating func expire(_ now: Instant) {
+        for key in holdings.filter({ $0.value.deadline <= now }).keys.sorted() { lose(key, .unconfirmed) }
+    }
+
+    /// The puts of as many idle keys as fit one request.
+    mutating func beginPuts(_ values: [Key: [UInt8]], _ now: Instant) -> Result<[SessionStep], StoreError> {
+        expire(now)
+        guard !isClosed else { return .failure(StoreError(.invalid, "the session has ended; start another one")) }
+        guard busy.union(holdings.keys).union(values.keys).count <= Self.maximumKeys else {
+            return .failure(StoreError(.invalid, "a session holds at most 1000 keys; use another session for the rest"))
+        }
+        var steps: [SessionStep] = []
+        var bytes = 0
+        for (key, value) in values.sorted(by: { $0.key < $1.key }) where !busy.contains(key) {
+            bytes += key.bytes.count + value.count
+            if bytes > Self.requestBytes { break }
+            steps.append(SessionStep(key: key, action: .put(value)))
+        }
+        return .success(begin(steps))
+    }
+
+    /// A regular renewal takes all keys along, so that they share one request from then on.
+    mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
+        expire(now)
+        let idle = renewable
+        let due = idle.filter { $0.value.renewAt <= now }
+        guard !due.isEmpty else { return [] }
+        let chosen = due.allSatisfy(\.value.isRetry) ? idle.filter(\.value.isRetry) : idle
+        return begin(chosen.map { SessionStep(key: $0.key, action: .renew(receipt: $0.value.receipt)) })
+    }
+
+    /// Stops renewing the keys, and returns the deletes of those that are idle.
+    mutating func beginDeletes(_ keys: Set<Key>) -> [SessionStep] {
+        for key in keys {
+            holdings[key]?.isAbandoned = true
+            if !isClosed { forgetLoss(of: key) }
+        }
+        return begin(
+            keys.subtracting(busy).compactMap { key in
+                holdings[key].map { SessionStep(key: key, action: .delete(receipt: $0.receipt)) }
+            })
+    }
+
+    /// Ends puts and renewals, and returns the keys to delete.
+    mutating func close(_ now: Instant) -> Set<Key> {
+        expire(now)
+        isClosed = true
+        return busy.union(holdings.keys)
+    }
+
+    mutating func finish(_ steps: [SessionStep], _ results: [SessionStep.Result], sentAt: Instant, _ now: Instant) {
+        // A late response must not hide that the key may have been absent.
+        expire(now)
+        for (step, result) in zip(steps, results) {
+            busy.remove(step.key)
+            switch (step.action, result) {
+            case (.put, .held(let receipt)):
+                holdings[step.key] = confirmed(receipt, sentAt)
+                forgetLoss(of: step.key)
+            case (.put, .failed(let error)) where error.mayHaveHappened:
+                holdings[step.key]?.failure = error
+                lose(step.key, .unconfirmed)
+            case (.put, _): break
+            default: finishConditional(step, result, sentAt: sentAt, now)
+            }
+        }
+    }
+
+    private mutating func finishConditional(
+        _ step: SessionStep, _ result: SessionStep.Result, sentAt: Instant, _ now: Instant
+    ) {
+        guard var holding = holdings[step.key] else { return }
+        switch result {
+        case .held(let receipt):
+            let before = holding
+            holding = confirmed(receipt, sentAt)
+            holding.isAbandoned = before.isAbandoned
+            holding.isInDoubt = before.isInDoubt && receipt == before.receipt
+        case .outdated(let receipt) where holding.isInDoubt:
+            holding.receipt = receipt
+            holding.isInDoubt = false
+            holding.isRetry = true
+            holding.renewAt = now
+        case .outdated, .replaced: return lose(step.key, .replaced)
+        case .gone, .deleted: return lose(step.key, .gone)
+        case .failed(let error):
+            if case .renew = step.action, error.mayHaveHappened { holding.isInDoubt = true }
+            holding.failure = error
+            holding.isRetry = true
+            holding.renewAt = now + min(ttl / 20, .seconds(1))
+        }
+        holdings[step.key] = holding
+    }
+
+    private func confirmed(_ receipt: String, _ sentAt: Instant) -> Holding {
+        Holding(receipt: receipt, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
+    }
+
+    private mutating func begin(_ steps: [SessionStep]) -> [SessionStep] {
+        busy.formUnion(steps.map(\.key))
+        return steps.sorted { $0.key < $1.key }
+    }
+
+    private mutating func lose(_ key: Key, _ reason: LostKey.Reason) {
+        guard let holding = holdings.removeValue(forKey: key), !holding.isAbandoned else { return }
+        if lost.count == Self.maximumKeys { lost.removeFirst() }
+        lost.append(
+            LostKey(key: key.description, reason: reason, cause: reason == .unconfirmed ? holding.failure : nil))
+    }
+
+    private mutating func forgetLoss(of key: Key) {
+        if let index = lost.firstIndex(where: { $0.key.utf8.elementsEqual(key.bytes) }) { lost.remove(at: index) }
+    }
+}

@@ -1,0 +1,84 @@
+extension StoreClient {
+    /// Loads the keys that begin with `prefix` into memory, and keeps them up to date while `body` runs.
+    ///
+    /// Cost: a watch, and a listing at the start and after each reset. During a listing, the view keeps two copies.
+    /// - Parameters:
+    ///   - prefix: empty for all keys.
+    ///   - maximumBytes: the limit for all keys and values, plus 128 bytes for each key. The default is 64 MiB.
+    ///   - body: runs once the keys are loaded.
+    /// - Throws: `StoreError` of the kind `unavailable` if loading takes longer than the client's timeout, the error of
+    ///   `body`, or else an error that ended the view: `refused`, `notThisStore`, or `invalid`, which has the code
+    ///   `view_too_large` if the limit was exceeded. Outages do not end a view.
+    public nonisolated(nonsending) func withView<Value>(
+        _ prefix: String, maximumBytes: Int = 64 << 20, _ body: nonisolated(nonsending) (LiveView) async throws -> Value
+    ) async throws -> Value {
+        guard maximumBytes > 0 else { throw StoreError(.invalid, "maximumBytes must be greater than 0") }
+        let state = Monitor(ViewState(maximumBytes: maximumBytes))
+        // Not a child task, because the view must stay current while a cancelled body cleans up.
+        let feeder = Task { await ViewFeeder(connection: connection, prefix: prefix, state: state).run() }
+        let view = LiveView(state: state)
+        let result: Result<Value, any Error>
+        do {
+            try await view.load(within: timeout)
+            result = .success(try await body(view))
+        } catch {
+            result = .failure(error)
+        }
+        state.update { $0.end(nil) }
+        await feeder.value
+        if case .success = result, let error = view.error { throw error }
+        return try result.get()
+    }
+}
+
+/// A copy in memory of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
+///
+/// It follows the cluster with a delay, so reads are not linearizable. Between resets of its watch, no key goes back to
+/// an older version. During an outage it keeps its last state.
+///
+/// Iterating gives the present snapshot, and another whenever the keys or `isCurrent` have changed. A slow reader skips
+/// to the latest. The iteration ends with the view or on cancellation, and throws if an error ended the view.
+public struct LiveView: AsyncSequence, Sendable {
+    public typealias Element = ViewSnapshot
+    public typealias Failure = StoreError
+
+    let state: Monitor<ViewState>
+
+    /// The entry of a whole key, including the prefix. Use `snapshot` to read several keys consistently.
+    public subscript(key: String) -> Entry? { state.read { $0.snapshot[key] } }
+
+    /// All keys. Cost: O(1), but the next change copies the map if the snapshot is still in use.
+    public var snapshot: ViewSnapshot { state.read(\.snapshot) }
+
+    /// Whether the view is connected, and following all partitions. A silent server is noticed after 10 s.
+    public var isCurrent: Bool { state.read(\.isCurrent) }
+
+    /// The error that ended the view, or else the last one since it was current.
+    public var error: StoreError? { state.read(\.error) }
+
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(state: state) }
+
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        let state: Monitor<ViewState>
+        var seen: ViewState.Revision?
+
+        public mutating func next() async throws(StoreError) -> ViewSnapshot? {
+            await state.wait { [seen] in $0.isEnded || $0.revision != seen }
+            let now = state.read {
+                (snapshot: $0.snapshot, revision: $0.revision, isEnded: $0.isEnded, error: $0.error)
+            }
+            if now.isEnded, let error = now.error { throw error }
+            seen = now.revision
+            return now.isEnded || Task.isCancelled ? nil : now.snapshot
+        }
+    }
+
+    fileprivate func load(within timeout: Duration) async throws(StoreError) {
+        await state.wait(until: .now + timeout) { $0.isLoaded || $0.isEnded }
+        if state.read(\.isLoaded) { return }
+        if Task.isCancelled { throw .cancellation(isWrite: false, isSent: false) }
+        throw error
+            ?? StoreError(
+                .unavailable, "the view was not loaded in time; check `kv status`, or raise the client's timeout")
+    }
+}

@@ -1,0 +1,77 @@
+/// Runs the watch and the listings of a live view. They are concurrent, so that a long listing does not make the watch
+/// fall behind and reset again.
+struct ViewFeeder: Sendable {
+    let connection: any StoreConnection
+    let prefix: String
+    let state: Monitor<ViewState>
+
+    /// Returns when the view has ended.
+    func run() async {
+        await run(until: { $0.isEnded }) {
+            async let listings: Void = listAfterResets()
+            await follow()
+            await listings
+        }
+    }
+
+    private func follow() async {
+        var attempts = Attempts(within: connection.timeout)
+        while !Task.isCancelled {
+            let position = state.update { $0.beginStream() }
+            await run(until: { $0.needsNewStream }) { await readStream(after: position) }
+            let (hasWorked, isPlanned) = state.read { ($0.isCurrent || $0.position != position, $0.phase == .listed) }
+            state.update { $0.endStream() }
+            if hasWorked { attempts.succeeded() }
+            if !isPlanned { _ = await attempts.pauseAnyway() }
+        }
+    }
+
+    private func readStream(after position: String?) async {
+        do throws(StoreError) {
+            var stream = try await connection.watch(
+                WatchTarget(text: prefix, isKey: false, values: true), after: position,
+                Attempts(within: connection.timeout))
+            while !Task.isCancelled, var item = try await stream.next() {
+                // Decoding a large value under the lock would block readers.
+                if case .change(let kind, let decode) = item { item = .change(kind) { [change = decode()] in change } }
+                state.update { $0.take(item) }
+            }
+        } catch {
+            if !Task.isCancelled { state.update { $0.failed(error) } }
+        }
+    }
+
+    private func listAfterResets() async {
+        while !Task.isCancelled {
+            await state.wait { $0.wantsListing($0.resets) }
+            await list(after: state.read(\.resets))
+        }
+    }
+
+    private func list(after reset: Int) async {
+        let request = ListingRequest(keys: KeySelection(prefix: prefix), delimiter: nil, values: true, limit: .max)
+        var attempts = Attempts(within: connection.timeout)
+        var cursor = ""
+        while !Task.isCancelled, state.read({ $0.wantsListing(reset) }) {
+            do throws(StoreError) {
+                let page = try await connection.page(of: request, after: cursor)
+                state.update { $0.take(page: page.entries, isLast: page.cursor == nil, after: reset) }
+                cursor = page.cursor ?? ""
+            } catch {
+                state.update { $0.failed(error) }
+                _ = await attempts.pauseAnyway()
+            }
+        }
+    }
+
+    private func run(
+        until condition: @escaping Monitor<ViewState>.Condition, _ work: @escaping @Sendable () async -> Void
+    ) async {
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { await work() }
+            group.addTask { await state.wait(for: condition) }
+            await group.next()
+            group.cancelAll()
+        }
+    }
+}

@@ -1,0 +1,162 @@
+/// The rules of a live view, without I/O or a clock.
+///
+/// A listing is not a snapshot: it can have half of a transaction, and be ahead of the stream. After a reset, the
+/// listing and the events are therefore merged out of sight. The result is published when a stream that was opened
+/// after the listing has caught up. The earlier stream cannot show that, because its heartbeats may be older.
+struct ViewState: Sendable {
+    enum Phase: Sendable {
+        case awaitingReset, listing
+        /// The listing is complete, and the stream is older.
+        case listed
+        case catchingUp, following
+    }
+
+    /// The readers' state has changed if this has.
+    struct Revision: Equatable, Sendable {
+        let changes: Int
+        let isCurrent: Bool
+    }
+
+    private let maximumBytes: Int
+    private let maximumTombstones: Int
+    private var map = VersionedMap()
+    /// The published entries, unless the phase is `following`.
+    private var previous: [[UInt8]: Entry] = [:]
+    private var transaction: [Change] = []
+    private var transactionBytes = 0
+    private var stream = 0
+    private var changes = 0
+    private var isCaughtUp = false
+
+    private(set) var phase = Phase.awaitingReset
+    /// Identifies the listing that is wanted.
+    private(set) var resets = 0
+    private(set) var position: String?
+    private(set) var needsNewStream = false
+    private(set) var isEnded = false
+    /// The error that ended the view, or else the last one since it was current.
+    private(set) var error: StoreError?
+
+    init(maximumBytes: Int, maximumTombstones: Int = 100_000) {
+        self.maximumBytes = maximumBytes
+        self.maximumTombstones = maximumTombstones
+    }
+
+    var isLoaded: Bool { changes > 0 }
+    var isCurrent: Bool { phase == .following && isCaughtUp && !isEnded }
+    var revision: Revision { Revision(changes: changes, isCurrent: isCurrent) }
+    var snapshot: ViewSnapshot {
+        ViewSnapshot(byKey: phase == .following ? map.entries : previous, isCurrent: isCurrent)
+    }
+
+    func wantsListing(_ reset: Int) -> Bool { phase == .listing && reset == resets && !isEnded }
+
+    /// Call it before connecting. Returns the position to resume at.
+    mutating func beginStream() -> String? {
+        stream += 1
+        needsNewStream = false
+        if phase == .listed { phase = .catchingUp }
+        return position
+    }
+
+    /// The next stream repeats an incomplete transaction from its start.
+    mutating func endStream() {
+        isCaughtUp = false
+        dropTransaction()
+    }
+
+    mutating func take(_ item: WatchItem) {
+        guard !isEnded else { return }
+        switch item {
+        case .reset(let id):
+            unpublish(.listing)
+            position = id ?? position
+            resets += 1
+        case _ where phase == .awaitingReset: break
+        case .change(_, let decode):
+            guard let change = decode() else {
+                return end(StoreError(.notThisStore, "the server sent an invalid change event"))
+            }
+            transaction.append(change)
+            transactionBytes += VersionedMap.size(key: change.key, value: change.value)
+            if change.isLast { commit() }
+        case .heartbeat(let id, let isBehind):
+            // Older servers do not mark the end of a transaction, but no position falls inside one.
+            if id != nil { commit() }
+            position = id ?? position
+            isCaughtUp = !isBehind
+            if isCaughtUp { caughtUp(hasPosition: id != nil) }
+        }
+        checkLimits()
+    }
+
+    mutating func take(page: [Entry], isLast: Bool, after reset: Int) {
+        guard wantsListing(reset) else { return }
+        for entry in page { map.put(entry) }
+        if isLast {
+            phase = .listed
+            needsNewStream = true
+        }
+        checkLimits()
+    }
+
+    mutating func failed(_ failure: StoreError) {
+        guard !isEnded else { return }
+        if failure.code == "bad_event_id", position != nil { return restart() }
+        if failure.isPassing { error = failure } else { end(failure) }
+    }
+
+    mutating func end(_ failure: StoreError?) {
+        guard !isEnded else { return }
+        isEnded = true
+        error = failure
+    }
+
+    private mutating func caughtUp(hasPosition: Bool) {
+        if phase == .catchingUp {
+            phase = .following
+            previous = [:]
+            changes += 1
+        }
+        guard phase == .following else { return }
+        error = nil
+        if hasPosition { map.forgetDeletions(of: stream) }
+    }
+
+    private mutating func commit() {
+        for change in transaction {
+            if map.apply(change, from: stream), phase == .following { changes += 1 }
+        }
+        dropTransaction()
+    }
+
+    private mutating func checkLimits() {
+        if map.bytes > maximumBytes {
+            end(
+                StoreError(
+                    .invalid, "the view exceeds \(maximumBytes) bytes; use a longer prefix, or raise maximumBytes",
+                    code: "view_too_large"))
+        } else if map.tombstoneCount > maximumTombstones || transactionBytes > maximumBytes {
+            restart()
+        }
+    }
+
+    /// A stream without a position begins with a reset.
+    private mutating func restart() {
+        unpublish(.awaitingReset)
+        position = nil
+        needsNewStream = true
+    }
+
+    private mutating func unpublish(_ next: Phase) {
+        if phase == .following { previous = map.entries }
+        map = VersionedMap()
+        phase = next
+        dropTransaction()
+    }
+
+    private mutating func dropTransaction() {
+        transaction = []
+        transactionBytes = 0
+    }
+}

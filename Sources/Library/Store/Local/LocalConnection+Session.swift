@@ -1,0 +1,45 @@
+import KVClient
+import KVLimits
+import KVNodeHTTP
+import KVHTTP
+import KVService
+
+extension LocalConnection {
+    func session(
+        _ steps: [SessionStep], ttl: Duration, within limit: Duration
+    ) async throws(StoreError) -> [SessionStep.Result] {
+        let seconds = try Arguments.seconds(ttl)
+        let operations = try steps.map(SessionOperation.init)
+        let results = try await frontEnd.openListener(isWrite: true).perform(isWrite: true, within: limit) {
+            service throws(ServiceError) in
+            try await service.run(
+                session: operations, ttl: seconds, timeout: Attempts.serverMilliseconds(within: limit), as: Self.grant,
+                lease: MemoryLease(service.responses))
+        }
+        return zip(results, operations).map { result, operation in
+            switch result {
+            case .held(let receipt): return .held(receipt: receipt.description)
+            case .outdated(let receipt): return .outdated(receipt: receipt.description)
+            case .deleted: return .deleted
+            case .failed(let answer):
+                let error = StoreError(StatusMapping.problem(of: answer, to: operation), isWrite: true)
+                if error.code == StatusMapping.absent.code { return .gone }
+                return error.kind == .conflict ? .replaced : .failed(error)
+            }
+        }
+    }
+}
+
+extension SessionOperation {
+    fileprivate init(_ step: SessionStep) throws(StoreError) {
+        func receipt(_ text: String) throws(StoreError) -> SessionReceipt {
+            guard let receipt = SessionReceipt(text) else { throw StoreError(StatusMapping.unexpected, isWrite: false) }
+            return receipt
+        }
+        switch step.action {
+        case .put(let value): self = .put(step.key, value: value)
+        case .renew(let text): self = .renew(step.key, try receipt(text))
+        case .delete(let text): self = .delete(step.key, try receipt(text))
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import KVProtocols
+import Testing
+
+@testable import KVClient
+
+@Suite struct ViewStateTests {
+    private func loaded(_ keys: [String]) -> ViewState {
+        var state = ViewState(maximumBytes: 300, maximumTombstones: 2)
+        state.take(.reset(position: "0"))
+        state.take(page: keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }, isLast: true, after: 1)
+        _ = state.beginStream()
+        state.take(.heartbeat(position: "0", isBehind: false))
+        return state
+    }
+
+    @Test func `keys differ by their bytes, outlive their expiry time, and are limited`() {
+        #expect(loaded(["\u{E9}", "e\u{301}"]).snapshot.count == 2)
+        let state = loaded(["a", "b", "c"])
+        #expect(state.isEnded && !state.isLoaded && state.error?.code == "view_too_large")
+    }
+
+    @Test(arguments: [false, true])
+    func `deletions are forgotten at a position, or cause a new listing`(hasPositions: Bool) {
+        var state = loaded(["kept"])
+        for key in ["a", "b", "c"] {
+            state.take(.change(.delete) { Change(kind: .delete, key: key, version: .zero) })
+            state.take(.heartbeat(position: hasPositions ? key : nil, isBehind: false))
+        }
+        #expect(state.isCurrent == hasPositions && state.needsNewStream != hasPositions)
+        #expect(state.position == (hasPositions ? "c" : nil) && state.snapshot.count == 1)
+    }
+
+    @Test func `under generated faults, a view only moves forward through whole transactions`() throws {
+        for seed: UInt64 in 0..<60 {
+            var world = ViewWorld(seed: seed)
+            for _ in 0..<400 { try world.step(isQuiet: false) }
+            for _ in 0..<2_000 where !world.hasConverged { try world.step(isQuiet: true) }
+            #expect(world.hasConverged, "seed \(seed)")
+        }
+    }
+}
+
+/// A partition's history, a stream that lags, breaks and resets, and a listing that reads one key at a time.
+private struct ViewWorld {
+    private static let keys = ["a", "b", "c", "d"]
+
+    private let seed: UInt64
+    private var random: SplitMix64
+    private var view = ViewState(maximumBytes: 1 << 20)
+    private var transactions: [[Change]] = []
+    /// The keys after each number of transactions.
+    private var states: [[String: Version]] = [[:]]
+    private var shown = 0
+    private var wire: [WatchItem] = []
+    private var sent = 0
+    /// The number of transactions when the stream was opened. It is behind until it has sent them.
+    private var openedAt = 0
+    private var listing = (reset: 0, next: 0)
+
+    init(seed: UInt64) {
+        self.seed = seed
+        random = SplitMix64(seed: seed)
+        connect()
+    }
+
+    var hasConverged: Bool { view.isCurrent && visible == states.last }
+
+    private var visible: [String: Version] {
+        Dictionary(uniqueKeysWithValues: view.snapshot.entries.map { ($0.key, $0.version) })
+    }
+
+    mutating func step(isQuiet: Bool) throws {
+        let before = (keys: visible, revision: view.revision)
+        switch random.below(isQuiet ? 85 : 100) as Int {
+        case 0..<45: if !wire.isEmpty { view.take(wire.removeFirst()) }
+        case 45..<65 where sent < transactions.count:
+            wire += transactions[sent].map { change in .change(change.kind) { change } }
+            sent += 1
+        case 45..<65: break
+        case 65..<72: wire.append(.heartbeat(position: String(sent), isBehind: sent < openedAt))
+        case 72..<85: list()
+        case 85..<96: write()
+        case 96..<99: connect()
+        default: reset()
+        }
+        if view.needsNewStream, Bool.random(using: &random) { connect() }
+        let keys = visible
+        guard keys != before.keys else { return }
+        try #require(view.revision != before.revision, "seed \(seed): readers were not woken")
+        shown = try #require(states[shown...].firstIndex(of: keys), "seed \(seed): an older or a torn state")
+    }
+
+    private mutating func write() {
+        let version = Version(ballot: .zero, sequence: UInt64(states.count))
+        let keys = Self.keys.shuffled(using: &random).prefix(1 + random.below(3))
+        let changes = keys.map {
+            Change(
+                kind: Bool.random(using: &random) ? .put : .delete, key: $0, version: version, isLast: $0 == keys.last)
+        }
+        states.append(changes.reduce(into: states[transactions.count]) { $0[$1.key] = $1.kind == .put ? version : nil })
+        transactions.append(changes)
+    }
+
+    /// The first page after a reset belongs to the previous listing.
+    private mutating func list() {
+        if listing.next < Self.keys.count {
+            let key = Self.keys[listing.next]
+            let page = states[transactions.count][key].map { [Entry(key: key, value: [], version: $0)] } ?? []
+            view.take(page: page, isLast: key == Self.keys.last, after: listing.reset)
+        }
+        listing = (view.resets, listing.reset == view.resets ? listing.next + 1 : 0)
+    }
+
+    private mutating func connect() {
+        view.endStream()
+        #expect(!view.isCurrent, "seed \(seed)")
+        wire = []
+        openedAt = transactions.count
+        if let position = view.beginStream().flatMap({ Int($0) }) { sent = position } else { reset() }
+    }
+
+    private mutating func reset() {
+        sent = transactions.count
+        wire.append(.reset(position: String(sent)))
+    }
+}
