@@ -32,7 +32,7 @@ struct KV: AsyncParsableCommand {
                 subcommands: [
                     Get.self, Put.self, Delete.self, Increment.self, TimeToLive.self, Transact.self, List.self,
                     Count.self, Watch.self,
-                    Replicas.self, Lock.self, Import.self, Export.self,
+                    Replicas.self, Lock.self, RunSession.self, Import.self, Export.self,
                 ]),
             CommandGroup(
                 name: "Cluster",

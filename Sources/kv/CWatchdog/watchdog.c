@@ -78,7 +78,8 @@ static int await_start(int gate, char *const *command) {
     start_message start;
     if (!receive(gate, &start, sizeof start)) return 126;
     close(gate);
-    if (setenv("KV_FENCING_TOKEN", start.token, 1) == 0 && setenv("KV_LOCK_OWNER", start.owner, 1) == 0) {
+    if (start.token[0] == 0 ||
+        (setenv("KV_FENCING_TOKEN", start.token, 1) == 0 && setenv("KV_LOCK_OWNER", start.owner, 1) == 0)) {
         sigset_t none;
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);

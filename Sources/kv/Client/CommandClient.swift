@@ -52,11 +52,13 @@ final class CommandClient: Sendable {
     }
 
     /// Opens a stream of server-sent events, which resumes after the event `id`.
-    func events(_ target: String, after id: String?) async throws(CommandFailure) -> EventStream {
+    func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
+        -> EventStream
+    {
         // A second call means that the previous stream broke.
         if let previous = state.locked({ $0.selection }) { demote(previous.index) }
         return try await oneAtATime(isWrite: false) { server async throws(CommandFailure) in
-            try await server.events(target, after: id)
+            try await server.events(target, after: id, heartbeatSeconds: heartbeatSeconds)
         }
     }
 

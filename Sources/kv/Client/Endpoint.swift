@@ -96,12 +96,15 @@ struct Endpoint: Sendable {
 
     /// Begins to read server-sent events.
     /// - Parameter id: that of the last event that was read, from which the server continues.
-    func events(_ target: String, after id: String?) async throws(CommandFailure) -> EventStream {
+    func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
+        -> EventStream
+    {
         let (address, transport) = try connections()
         let answer: Transport.EventAnswer
         do throws(Silence) {
             answer = try await transport.events(
-                target, from: address, headers: Transport.headers(clusterID: clusterID), after: id, within: timeout)
+                target, from: address, headers: Transport.headers(clusterID: clusterID), after: id,
+                heartbeatSeconds: heartbeatSeconds, within: timeout)
         } catch {
             throw failure(error, isWrite: false, expiry: await expiredCertificate(after: error))
         }

@@ -26,7 +26,6 @@ struct Lock: AsyncParsableCommand {
             """)
 
     static let defaultTTL = DurationArgument<Seconds>(seconds: 15)
-    private static let lostStatus: Int32 = 7
     /// Running on the connections' thread saves two thread switches per request.
     private static let executor = LoopExecutor(HTTPClient.defaultEventLoopGroup.next())
 
@@ -59,19 +58,11 @@ struct Lock: AsyncParsableCommand {
         NIOSingletons.groupLoopCountSuggestion = 1
         // SIGTERM comes at 75% of the TTL, so this leaves at least 10% for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
-        let result: kv_watchdog_result
-        do {
-            defer { child.finish() }
-            result = try await withTaskExecutorPreference(Self.executor) {
+        try await child.exit {
+            try await withTaskExecutorPreference(Self.executor) {
                 try await run(child, under: try await acquire(for: child))
             }
-        } catch let error as StoreError where error.kind == .lockLost {
-            Terminal.complain(error.message)
-            throw ExitCode(Self.lostStatus)
         }
-        if result.signal == SIGINT { kv_signals_exit(SIGINT) }
-        // Returning would start another thread, only to exit on the main actor. No output is buffered.
-        _exit(result.signal == 0 ? result.code : 128 + result.signal)
     }
 
     private func acquire(for child: GuardedCommand) async throws -> HeldLock {

@@ -163,7 +163,7 @@ struct Transact: AsyncParsableCommand {
                 + get.map { BatchDocument.Operation(op: "get", key: $0) })
     }
 
-    private static func pair(_ text: String, _ option: String) throws -> (String, String) {
+    static func pair(_ text: String, _ option: String) throws -> (String, String) {
         guard let equals = text.firstIndex(of: "="), equals > text.startIndex else {
             throw ValidationError("\(option) expects a key and a value separated by =, not '\(text)'")
         }

@@ -15,9 +15,17 @@ struct Watch: AsyncParsableCommand {
             If the connection drops, the watch reconnects and resumes where it left off. It prints a warning if \
             events were missed. Events may repeat after a reconnect; use the versions in -o json to deduplicate \
             them.
+
+            A reset occurs at the start, and whenever events were missed. With --initial, each reset prints the line \
+            "reset" and then the current keys as puts.
+
+            --exec runs a shell command after each change or reset, one at a time. It gets KV_WATCH_EVENT, \
+            KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input:
+
+              kv watch config/ --exec 'systemctl reload app'
             """)
 
-    private static let pause = Duration.milliseconds(500)
+    static let pause = Duration.milliseconds(500)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -32,6 +40,15 @@ struct Watch: AsyncParsableCommand {
     @Option(help: "Watch exactly this key instead of a prefix.")
     var key: String?
 
+    @Flag(help: "Print the current keys first, and again after events were missed.")
+    var initial = false
+
+    @Option(help: ArgumentHelp("Run this shell command after each change or reset.", valueName: "command"))
+    var exec: String?
+
+    @Option(help: .duration("The time between the server's heartbeats, from 1s (the default) to 60s."))
+    var heartbeat: DurationArgument<Seconds>?
+
     @OptionGroup var keys: PrefixOptions
 
     private var prefix: String? { keys.prefix }
@@ -39,27 +56,34 @@ struct Watch: AsyncParsableCommand {
     func validate() throws {
         if key != nil, prefix != nil { throw ValidationError("--key cannot be combined with a prefix") }
         if let count, count < 1 { throw ValidationError("--count must be at least 1") }
+        if let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat"), !(1...60).contains(seconds) {
+            throw ValidationError("--heartbeat must be from 1s to 60s")
+        }
         if output.output == .table {
             throw ValidationError("kv watch does not support -o table; use -o raw or -o json")
         }
     }
 
     func run() async throws {
-        let path = target.query("/watch", [("prefix", prefix), ("key", key), ("node", node)])
+        let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
+        let path = target.query(
+            "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
         var watching = Watching(
             left: count ?? .max, format: output.output ?? .raw,
             hidesInternal: key == nil && records.hides(under: prefix))
+        if initial { watching.initial = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
+        watching.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
         while true {
             // Leaders keep only recent changes, so a stream that has been open for a while resumes without a pause.
             let nextAttempt = ContinuousClock.now + Watch.pause
-            do throws(CommandFailure) {
-                var events = try await client.events(path, after: watching.id)
+            do {
+                var events = try await client.events(path, after: watching.id, heartbeatSeconds: seconds)
                 while let event = try await client.next(&events) {
-                    if !watching.take(event) { return }
+                    if try await !watching.take(event) { return }
                 }
                 watching.interrupted("the server closed the stream")
-            } catch {
+            } catch let error as CommandFailure {
                 // A failure of the first connection is reported to the person, as the address may be wrong.
                 guard error.isTransient, watching.hasBegun else { throw error }
                 watching.interrupted(error.message)
@@ -74,6 +98,8 @@ private struct Watching {
     var left: Int
     let format: OutputFormat
     let hidesInternal: Bool
+    var initial: InitialKeys?
+    var command: EventCommand?
     /// The position from which the next connection continues.
     private(set) var id: String?
     private(set) var hasBegun = false
@@ -86,18 +112,22 @@ private struct Watching {
     }
 
     /// Returns whether there is more to show.
-    mutating func take(_ event: EventParser.Event) -> Bool {
+    mutating func take(_ event: EventParser.Event) async throws -> Bool {
         id = event.id ?? id
         if isInterrupted { Output.note("reconnected") }
         isInterrupted = false
         switch event.name {
         case "reset":
-            Output.note(hasBegun ? "some change events were lost; run `kv ls` to read the current keys" : "watching")
+            let remedy = initial == nil ? "run `kv ls` to read the current keys" : "printing the current keys again"
+            Output.note(hasBegun ? "some change events were lost; \(remedy)" : "watching")
             hasBegun = true
+            try await showCurrentKeys()
+            try await command?.run(after: nil)
         case "put", "delete", "expire":
             let change: Change? = Change(event)
-            if hidesInternal, let change, InternalRecordFilter.hides(change.key, value: change.value) { break }
+            if let change, hides(change) || initial?.covers(change) == true { break }
             show(event, change)
+            if let change { try await command?.run(after: change) }
             left -= 1
         default: break
         }
@@ -107,6 +137,21 @@ private struct Watching {
     mutating func interrupted(_ why: String) {
         if !isInterrupted { Terminal.complain(why + "; reconnecting") }
         isInterrupted = true
+    }
+
+    private func hides(_ change: Change) -> Bool {
+        hidesInternal && InternalRecordFilter.hides(change.key, value: change.value)
+    }
+
+    private mutating func showCurrentKeys() async throws {
+        guard var keys = initial.take() else { return }
+        defer { initial = keys }
+        // Without this line, a reader could not drop the keys whose deletion it has missed.
+        Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
+        try await keys.list { event in
+            let change: Change? = Change(event)
+            if change.map(hides) != true { show(event, change) }
+        }
     }
 
     private func show(_ event: EventParser.Event, _ change: Change?) {

@@ -1,12 +1,14 @@
+import ArgumentParser
 import CWatchdog
 import FoundationEssentials
 import Glibc
 import KVClient
 import KVProtocols
+import KVServer
 import KVSystem
 import Synchronization
 
-/// The command of `kv lock`, which runs under a watchdog process. It takes over this process's signals.
+/// The command of `kv lock` or `kv session`, which runs under a watchdog process. It takes over this process's signals.
 final class GuardedCommand: Sendable {
     private struct State {
         var isStarted = false
@@ -14,6 +16,8 @@ final class GuardedCommand: Sendable {
         var interruption: Int32?
         var onInterruption: (@Sendable () -> Void)?
     }
+
+    private static let lostStatus: Int32 = 7
 
     private let watchdog: kv_watchdog
     private let state = Mutex(State())
@@ -44,9 +48,9 @@ final class GuardedCommand: Sendable {
         if isInterrupted { action() }
     }
 
-    /// Runs the command and renews the lock until the command and its descendants have exited.
+    /// Runs the command and renews the lease until the command and its descendants have exited.
     /// - Throws: `StoreError` of the kind `lockLost` if they had to be stopped.
-    func run(under lock: HeldLock, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
+    func run(under lease: some CommandLease, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
         let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
         try state.locked { state in
             guard state.interruption == nil else { throw CancellationError() }
@@ -57,11 +61,11 @@ final class GuardedCommand: Sendable {
             }
             state.isStarted = true
             kv_watchdog_start(
-                watchdog, Self.deadline(of: lock), lock.token.description, String(decoding: lock.owner, as: UTF8.self))
+                watchdog, Self.deadline(of: lease), lease.fencing?.token ?? "", lease.fencing?.owner ?? "")
         }
         let keeper = Task(executorPreference: executor) { [watchdog] in
-            let loss = await lock.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lock)) }
-            if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lock))) }
+            let loss = await lease.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lease)) }
+            if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lease))) }
             return loss
         }
         var iterator = results.makeAsyncIterator()
@@ -69,12 +73,27 @@ final class GuardedCommand: Sendable {
         keeper.cancel()
         let loss = await keeper.value
         guard let result else { throw CommandFailure(.error, "killed the command because its watchdog process died") }
-        if result.overdue { throw loss ?? lock.overdueError }
+        if result.overdue { throw loss ?? lease.overdueError }
         return result
     }
 
+    /// Exits with the status of the command, which `body` runs, or throws the exit code for a lost lease.
+    func exit(after body: () async throws -> kv_watchdog_result) async throws {
+        let result: kv_watchdog_result
+        do {
+            defer { finish() }
+            result = try await body()
+        } catch let error as StoreError where error.kind == .lockLost {
+            Terminal.complain(error.message)
+            throw ExitCode(Self.lostStatus)
+        }
+        if result.signal == SIGINT { kv_signals_exit(SIGINT) }
+        // Returning would start another thread, only to exit on the main actor. No output is buffered.
+        _exit(result.signal == 0 ? result.code : 128 + result.signal)
+    }
+
     /// Reaps the watchdog. Does not return if a signal prevented the command from starting.
-    func finish() {
+    private func finish() {
         kv_watchdog_finish(watchdog)
         if let signal = state.locked({ $0.interruption }) { kv_signals_exit(signal) }
     }
@@ -93,9 +112,9 @@ final class GuardedCommand: Sendable {
         }
     }
 
-    private static func deadline(of lock: HeldLock) -> Int64 {
+    private static func deadline(of lease: some CommandLease) -> Int64 {
         // In this order, a pause between reading the two clocks makes the deadline earlier, not later.
         let now = kv_watchdog_now()
-        return now + Int64((lock.deadline - ContinuousClock.now) / .milliseconds(1))
+        return now + Int64((lease.deadline - ContinuousClock.now) / .milliseconds(1))
     }
 }

@@ -15,7 +15,7 @@ enum Reference {
         ("0", "Success."), ("1", "Error."), ("3", "The key does not exist."), ("4", "A condition failed."),
         ("5", "No quorum. The failed write was not applied, and it is safe to retry."),
         ("6", "The outcome of a write is unknown."),
-        ("7", "`kv lock` lost its lock."), ("64", "Usage error."),
+        ("7", "`kv lock` lost its lock, or `kv session` a key."), ("64", "Usage error."),
     ]
 
     /// - Parameter least: the least width of the terms, to align several tables.

@@ -1,4 +1,4 @@
-// The process that runs the command of `kv lock`, and stops it on time even if kv is paused or killed.
+// The process that runs the command of `kv lock` or `kv session`, and stops it on time even if kv is paused or killed.
 // It is written in C because Swift cannot run between fork and exec.
 #pragma once
 
@@ -27,6 +27,7 @@ int64_t kv_watchdog_now(void);
 int kv_watchdog_create(kv_watchdog *watchdog, char *const *command, int64_t grace_ms);
 
 /// Starts the command, unless the deadline has passed. `owner` may have up to 1099 bytes.
+/// With an empty `token`, the environment stays as it is.
 void kv_watchdog_start(kv_watchdog watchdog, int64_t deadline, const char *token, const char *owner);
 
 /// Sets the time at which the command receives SIGTERM. Has no effect after that signal.

@@ -1,0 +1,79 @@
+import ArgumentParser
+import CWatchdog
+import KVClient
+import KVServer
+
+/// `kv session`
+struct RunSession: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "session", abstract: "Keep keys alive while a command runs.",
+        discussion: """
+            Writes the keys, renews them while the command runs, and then deletes them:
+
+              kv session --ttl 10 services/web/1=10.0.0.7:80 -- ./server
+
+            If another writer deletes or replaces a key, or it cannot be renewed for a whole TTL, the command and \
+            its descendants receive SIGTERM, and SIGKILL after 10 seconds. Processes that the command leaves behind \
+            are also stopped.
+
+            Exits with the command's status, or with 7 if a key was lost.
+            """)
+
+    @OptionGroup var target: TargetOptions
+    @OptionGroup var records: InternalRecordOptions
+
+    @Option(help: .duration("The time until the keys expire after a crash, from 1s to 24h."))
+    var ttl = DurationArgument<Seconds>(seconds: 10)
+
+    @Argument(help: ArgumentHelp("Up to 1000 keys, with values of up to 64 KiB.", valueName: "key=value"))
+    var entries: [String] = []
+
+    @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
+
+    private var lifetime: Duration { .milliseconds(ttl.milliseconds) }
+
+    func validate() throws {
+        guard !entries.isEmpty, !command.isEmpty else {
+            throw ValidationError("a key and a command are required; use kv session KEY=VALUE... -- COMMAND")
+        }
+        let pairs = try pairs()
+        do throws(StoreError) { try StoreSession.validate(ttl: lifetime, pairs) } catch {
+            throw ValidationError(error.message)
+        }
+    }
+
+    func run() async throws {
+        let child = try GuardedCommand(command, grace: .seconds(10))
+        try await child.exit {
+            let opening = Task { try await open() }
+            child.onInterruption { opening.cancel() }
+            let session = try await opening.value
+            let result = await Task { try await child.run(under: session, on: globalConcurrentExecutor) }.result
+            await close(session)
+            return try result.get()
+        }
+    }
+
+    private func open() async throws -> StoreSession {
+        let reader = KeyReader(target)
+        let pairs = try pairs()
+        for (key, value) in pairs where !records.isRaw {
+            try await RedisWriteGuard(reader: reader).checkWrite(key, value: value)
+        }
+        let session = try StoreSession(try await reader.client.store(), ttl: lifetime)
+        do { try await session.put(pairs: pairs) } catch {
+            await close(session)
+            throw error
+        }
+        return session
+    }
+
+    private func close(_ session: StoreSession) async {
+        guard let error = await session.close() else { return }
+        Terminal.complain("cannot delete the session's keys, so they will expire: \(error.message)")
+    }
+
+    private func pairs() throws -> [(String, [UInt8])] {
+        try entries.map { try Transact.pair($0, "kv session") }.map { ($0, Array($1.utf8)) }
+    }
+}

@@ -1,0 +1,30 @@
+import KVClient
+import KVProtocols
+
+/// A lock or a session, without which a `GuardedCommand` must not run.
+protocol CommandLease: Sendable {
+    /// When the command is stopped, unless the lease is renewed first.
+    var deadline: ContinuousClock.Instant { get }
+    var overdueError: StoreError { get }
+    /// The values of KV_FENCING_TOKEN and KV_LOCK_OWNER; `nil` leaves them as they are.
+    var fencing: (token: String, owner: String)? { get }
+
+    /// Returns the reason when the lease is lost, or `nil` if the task is cancelled.
+    func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError?
+}
+
+extension HeldLock: CommandLease {
+    var fencing: (token: String, owner: String)? { (token.description, String(decoding: owner, as: UTF8.self)) }
+}
+
+extension StoreSession: CommandLease {
+    var fencing: (token: String, owner: String)? { nil }
+
+    var overdueError: StoreError {
+        StoreError(.lockLost, "lost the session: \(lost.first?.description ?? "its keys were not renewed in time")")
+    }
+
+    func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError? {
+        await waitForLoss(onRenewal: onRenewal) == nil ? nil : overdueError
+    }
+}

@@ -1,0 +1,57 @@
+import FoundationEssentials
+import KVClient
+import KVDocuments
+import KVProtocols
+import KVServer
+
+/// The current keys for `kv watch --initial`.
+struct InitialKeys {
+    /// Bounds the memory for versions. Further keys may be followed by an older event.
+    private static let maximumVersions = 1_000_000
+
+    private let reader: KeyReader
+    private let prefix: String?
+    private let key: String?
+    private var versions: [[UInt8]: KVProtocols.Version] = [:]
+
+    init(_ reader: KeyReader, prefix: String?, key: String?) {
+        self.reader = reader
+        self.prefix = prefix
+        self.key = key
+    }
+
+    /// Whether the last listing had this change or a later one.
+    func covers(_ change: Change) -> Bool { versions[Array(change.key.utf8)].map { $0 >= change.version } ?? false }
+
+    /// Passes each key to `show` as a put. It waits for unavailable partitions instead of omitting their keys.
+    mutating func list(_ show: (EventParser.Event) -> Void) async throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        versions = [:]
+        var cursor: String?
+        repeat {
+            let page = try await page(after: cursor)
+            for entry in page.entries {
+                if versions.count < Self.maximumVersions { versions[Array(entry.key.utf8)] = .init(entry.version) }
+                show(EventParser.Event(name: "put", data: Array(try encoder.encode(entry))))
+            }
+            cursor = page.next
+        } while cursor != nil
+    }
+
+    private func page(after cursor: String?) async throws -> (entries: [EntryDocument], next: String?) {
+        var hasWarned = false
+        while true {
+            do {
+                if let key { return (try await reader.get(key).map { [$0] } ?? [], nil) }
+                let page = try await reader.list(prefix, cursor: cursor, [("values", "true")]).page
+                try KeyReader.requireComplete(page)
+                return (page.keys, page.nextCursor)
+            } catch let failure as CommandFailure where failure.isTransient {
+                if !hasWarned { Terminal.complain(failure.message + "; retrying") }
+                hasWarned = true
+                try await Task.sleep(for: Watch.pause)
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+"""`kv watch` with --initial, --exec and --heartbeat."""
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from subprocess import Popen
+
+from support import LockCase
+
+
+class ResettingNode(BaseHTTPRequestHandler):
+    """Resets its watch twice, and then sends one event from before its listing and one from after it."""
+
+    def do_GET(self) -> None:
+        old, listed, new = ({"key": "k", "value": str(n), "version": f"1.1.{n}"} for n in (1, 2, 3))
+        kind, body = "application/json", json.dumps({"cluster": "test", "node": "n"})
+        if self.path.startswith("/keys"):
+            body = json.dumps({"keys": [listed], "prefixes": [], "incomplete": []})
+        elif self.path.startswith("/watch"):
+            events = [("reset", {}), ("reset", {}), ("put", old), ("put", new)]
+            kind = "text/event-stream"
+            body = "".join(f"event: {name}\ndata: {json.dumps(data)}\n\n" for name, data in events)
+        self.send_response_only(200)
+        self.send_header("Content-Type", kind)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+
+class WatchCommandTests(LockCase):
+    def watch(self, *words: str) -> Popen[bytes]:
+        return self.spawn([self.cluster.executable, "watch", "--url", self.url, "--count", "1", *words])
+
+    def test_the_current_keys_come_first_and_do_not_count(self) -> None:
+        self.store.put(self.name, "1")
+        self.store.put(self.name + "/b", "2")
+        raw = self.watch(self.name, "--initial", "--heartbeat", "1m")
+        single = self.watch("--key", self.name, "--initial", "-o", "json")
+        self.assertEqual([self.line(raw) for _ in range(3)], ["reset", f"put\t{self.name}\t1", f"put\t{self.name}/b\t2"])
+        self.assertEqual(json.loads(self.line(single)), {"event": "reset"})
+        self.assertEqual(json.loads(self.line(single))["value"], "1")
+        self.store.delete(self.name)
+        self.assertEqual(self.line(raw), f"delete\t{self.name}")
+        self.assertEqual(json.loads(self.line(single))["event"], "delete")
+        self.exits(raw, 0)
+
+    def test_each_reset_lists_again_and_older_events_are_skipped(self) -> None:
+        server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), ResettingNode))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        self.url = f"http://127.0.0.1:{server.server_port}"
+        output, errors = self.watch("--initial", "--exec", "echo ran").communicate(timeout=120)
+        self.assertEqual(output, b"reset\nput\tk\t2\nran\n" * 2 + b"put\tk\t3\nran\n", errors)
+
+    def test_the_command_gets_keys_and_values_as_text(self) -> None:
+        script = 'echo "$KV_WATCH_EVENT|$KV_WATCH_KEY|$KV_WATCH_VERSION|$(cat)"; ls -m /proc/$$/fd; true'
+        watch = self.watch(self.name, "--exec", script)
+        self.assertEqual([self.line(watch), self.line(watch)], ["reset|||", "0, 1, 2"])
+        key, value = self.name + "/'\"; $(echo x)", "`echo y` *"
+        version = self.store.put(key, value)
+        self.assertEqual([self.line(watch), self.line(watch)], [f"put\t{key}\t{value}", f"put|{key}|{version}|{value}"])
+        self.exits(watch, 0)
+
+    def test_a_command_may_fail_without_reading_its_input(self) -> None:
+        watch = self.watch(self.name, "--exec", "echo ran; exit 3")
+        self.assertEqual(self.line(watch), "ran")
+        self.store.put(self.name, "v" * 100_000)
+        errors = watch.communicate(timeout=120)[1]
+        self.assertEqual((watch.returncode, errors.count(b"exited with status 3")), (0, 2))
+
+    def test_invalid_heartbeats(self) -> None:
+        for heartbeat in ("0", "61", "1.5"):
+            self.assertIn("--heartbeat must", self.exits(self.watch("--heartbeat", heartbeat), 64))
