@@ -125,16 +125,10 @@ struct NodeCaller: Sendable {
         return ProblemDocument(Array(body.readableBytesView))?.code.map(ownLimits.contains) ?? false
     }
 
-    /// An endless stream, in which the node sends something every second.
+    /// An endless stream, which can be silent for up to a minute.
     private func watch(_ answer: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
         var response = try streams.stream(for: call.client) { [streams] writer in
-            if let isObsolete = call.isObsolete {
-                return try await StreamRelay.copy(answer.body, to: &writer) { await isObsolete() || streams.isOver }
-            }
-            for try await part in answer.body {
-                if streams.isOver { return }
-                try await writer.write(part)
-            }
+            try await StreamRelay.copy(answer.body, to: &writer) { await call.isObsolete?() == true || streams.isOver }
         }
         for field in headers { response.headers[field.name] = field.value }
         return response

@@ -119,10 +119,11 @@ extension LimitsConfiguration {
             ("scrub_bytes_per_second", .whole(scrubBytesPerSecond)),
             ("scrub_interval_ms", .milliseconds(scrubInterval)),
             ("disk_reserve_bytes", .whole(diskReserveBytes)),
-            ("max_streams", .whole(maxStreams)),
             ("keep_alive_ms", .milliseconds(keepAlive)),
             ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
+        // Releases before 0.5.0 reject the default as too large.
+        if maxStreams != Self.standardStreams { members.append(("max_streams", .whole(maxStreams))) }
         if let memoryBytes { members.append(("memory_bytes", .whole(memoryBytes))) }
         return .members(members)
     }

@@ -167,9 +167,10 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The free disk space under the data folder, in bytes, below which this node refuses clients' writes other than
     /// deletes where it leads, so that deletes and repairs have room. 128 MiB unless configured; 0: none.
     public let diskReserveBytes: Int
-    /// The limit of concurrent event streams; more are refused with status 503. 128 unless configured. The controller
-    /// accepts as many as all nodes together.
+    /// The limit of concurrent watches; more are rejected with status 503. 32,768 unless configured. A limit above
+    /// 4,096 is lowered to fit the machine.
     public let maxStreams: Int
+    static let standardStreams: Int = 32_768
     /// The idle timeout of connections, which must exceed that of proxies and clients. 120 s unless configured.
     public let keepAlive: Duration
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. `nil` unless configured: the

@@ -7,8 +7,8 @@ package struct MemoryPlan: Hashable, Sendable {
     package struct Demand: Hashable, Sendable {
         /// 0 for a separate controller.
         let overlayBytes: Int
-        let httpPorts: Int
-        let redisListeners: Int
+        package let httpPorts: Int
+        package let redisListeners: Int
         let redisDatabases: Int
 
         package static let controller = Demand(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)

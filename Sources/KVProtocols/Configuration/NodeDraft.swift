@@ -90,7 +90,8 @@ extension NodeDraft {
         let scrubInterval = fields.integer("scrub_interval_ms", in: 100...604_800_000, default: 30_000, &problems)
         let reserve = fields.integer(
             "disk_reserve_bytes", in: 0...1 << 50, default: DiskReserve.standardBytes, &problems)
-        let streams = fields.integer("max_streams", in: 1...4096, default: 128, &problems)
+        let streams = fields.integer(
+            "max_streams", in: 1...1_048_576, default: LimitsConfiguration.standardStreams, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         let script = fields.integer(

@@ -90,7 +90,10 @@ extension Node {
     }
 
     private func onCore<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
-        await watchdog.perform(on: core, logger: logger, body) { await self.reportBlockage($0) }
+        await watchdog.perform(on: core, logger: logger, body) { report in
+            self.watchInbox.endAll()
+            await self.reportBlockage(report)
+        }
     }
 
     private func heartbeat(from report: CoreReport) -> Heartbeat {

@@ -89,14 +89,16 @@ extension Node {
         }
     }
 
-    func groupByLeader(
+    private func groupByLeader(
         _ partitions: [PartitionID]
     ) async -> (led: [(NodeID, [PartitionID])], leaderless: [PartitionID]) {
-        guard let report = await core.report() else { return ([], partitions) }
+        guard let leaders = await core.perform({ partitions.map($0.operations.leader) }) else {
+            return ([], partitions)
+        }
         var groups: [NodeID: [PartitionID]] = [:]
         var leaderless: [PartitionID] = []
-        for partition in partitions {
-            if let leader = report.leaders[Int(partition.rawValue)] {
+        for (partition, leader) in zip(partitions, leaders) {
+            if let leader {
                 groups[leader, default: []].append(partition)
             } else {
                 leaderless.append(partition)

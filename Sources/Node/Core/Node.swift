@@ -19,6 +19,7 @@ public final class Node: Sendable {
     let logger: Logger
     let rest = HeartbeatPause()
     let watchdog = CoreWatchdog()
+    let watchInbox: WatchInbox
     let bond: ControllerBond
     let exchange: HeartbeatExchange
     let disk: DiskSize
@@ -61,6 +62,7 @@ public final class Node: Sendable {
         self.logger = logger
         self.network = network
         self.core = core
+        watchInbox = WatchInbox { core.run { _ in } }
         bond = ControllerBond(folder: folder, found: found)
         exchange = HeartbeatExchange(settings: settings, bond: bond, clock: .system, logger: logger)
         disk = DiskSize(of: folder.path)
@@ -70,11 +72,11 @@ public final class Node: Sendable {
             take(level: map.level)
             systemAccess.updatePeers(from: map, besides: stored.identity.node)
         }
-        core.start { [rest] in
+        core.start { [rest, watchInbox] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
-                board: board, mailbox: core.run, onMoveProgress: { rest.hurry() })
+                board: board, mailbox: core.run, watchInbox: watchInbox, onMoveProgress: { rest.hurry() })
         }
     }
 

@@ -35,7 +35,7 @@ public protocol NodeService: BackupSource {
     func list(_ request: ListRequest) async -> ListReply
 
     /// Reports every change that is chosen from now on, or after `request.after`, until the surrounding task is
-    /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least twice a
+    /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least once a
     /// second, without changes if there are none, and each call waits for the previous one to return.
     /// `WatchNews.isReset` says when some changes can't be reported. Returns when missing peer links have kept this
     /// node from following a partition for a few seconds; the listener should then resume at another node.
@@ -137,7 +137,7 @@ public struct WatchRequest: Hashable, Sendable {
 }
 
 /// One report to a listener.
-public struct WatchNews: Hashable, Sendable {
+public struct WatchNews: Sendable {
     /// Chosen records, those of each key in order; a tombstone with an expiry marks the end of a value that expired.
     public var changes: [ChosenChange] = []
     /// Earlier changes may be missing: the listener has to list the existing keys. This is `true` once at the beginning
@@ -145,6 +145,10 @@ public struct WatchNews: Hashable, Sendable {
     public var isReset = false
     /// The listener's position after this report.
     public var cursor: WatchCursor
+    /// Whether the watch is still catching up, or cannot follow one of its partitions.
+    package var isBehind: Bool = false
+    /// Set if other watchers have the same cursor.
+    var ids: SharedWatchIDs?
 
     public init(changes: [ChosenChange] = [], isReset: Bool = false, cursor: WatchCursor) {
         self.changes = changes

@@ -25,10 +25,16 @@ struct WatchEndpoint {
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
-        let watch = try WatchEndpoint.parse(request)
+        let query = try QueryParameters(request.query, known: ["prefix", "key", "values", "heartbeat"])
+        let heartbeat: Duration = .seconds(try query.integer("heartbeat", in: ServiceLimits.heartbeats) ?? 1)
+        // Older servers ignore a parameter of the media type, whereas they would reject one in the query.
+        let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
+        let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
         return EventStreams.response { [lease = request.lease, grant = request.grant] writer in
-            var script = WatchScript(values: watch.values, ids: admitted.makeIDs(for: grant))
+            var script = WatchScript(
+                values: watch.values, reportsProgress: reportsProgress,
+                positions: WatchPositions(admitted.makeIDs(for: grant), heartbeat: heartbeat))
             do {
                 try await admitted.run { news in
                     let bytes = news.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
@@ -56,8 +62,7 @@ struct WatchEndpoint {
         }
     }
 
-    private static func parse(_ request: RequestContext) throws(Problem) -> WatchRequest {
-        let query = try QueryParameters(request.query, known: ["prefix", "key", "values"])
+    private static func parse(_ request: RequestContext, _ query: QueryParameters) throws(Problem) -> WatchRequest {
         let values = try query.boolean("values") ?? true
         let after = try WatchPositions.cursor(request.headers[.lastEventID])
         guard let key = query.bytes("key") else {
@@ -73,9 +78,8 @@ struct WatchEndpoint {
 /// Writes one stream: the changes, and now and then the position.
 private struct WatchScript {
     let values: Bool
-    private var positions: WatchPositions
-
-    init(values: Bool, ids: WatchIDs) { (self.values, positions) = (values, WatchPositions(ids)) }
+    let reportsProgress: Bool
+    var positions: WatchPositions
 
     /// The events to write; `nil` when there are none yet.
     mutating func text(of news: WatchNews) -> ByteBuffer? {
@@ -84,7 +88,7 @@ private struct WatchScript {
             text.writeEvent(
                 WatchScript.name(of: change.record), data: data(of: change, isLast: news.endsTransaction(at: index)))
         }
-        if let mark = positions.mark(after: news) { Self.write(mark, to: &text) }
+        if let mark = positions.mark(after: news) { write(mark, to: &text) }
         return text.readableBytes > 0 ? text : nil
     }
 
@@ -92,12 +96,13 @@ private struct WatchScript {
     mutating func ending() -> ByteBuffer? {
         guard let mark = positions.lastMark() else { return nil }
         var text = ByteBuffer()
-        Self.write(mark, to: &text)
+        write(mark, to: &text)
         return text
     }
 
-    private static func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
-        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array("{}".utf8))
+    private func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
+        let data: String = reportsProgress && mark.isBehind ? #"{"behind":true}"# : "{}"
+        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array(data.utf8))
     }
 
     private static func name(of record: Record) -> String {

@@ -8,20 +8,30 @@ package struct WatchPositions {
         package let isReset: Bool
         /// `nil` if the position has not changed.
         package let id: String?
+        /// Whether the watch is still catching up, or cannot follow one of its partitions.
+        package let isBehind: Bool
     }
 
-    private static let heartbeat = Duration.seconds(1)
+    /// The node reports once a second, so a heartbeat that is almost due would otherwise be a second late.
+    private static let tolerance = Duration.milliseconds(400)
 
+    private let heartbeat: Duration
+    private var wasBehind: Bool = false
     private var beatAt = ContinuousClock.now
     /// When the next id is due. After a broken connection the events behind the last id are repeated, so a short id is
     /// sent often.
     private var idAt = ContinuousClock.now
+    /// Whether changes were sent after the last id.
+    private var hasChanges: Bool = false
     private var lastCursor: WatchCursor?
     /// The position after the changes so far.
-    private var reached: WatchCursor?
+    private var reached: WatchNews?
     private var ids: WatchIDs
 
-    package init(_ ids: WatchIDs) { self.ids = ids }
+    package init(_ ids: WatchIDs, heartbeat: Duration = .seconds(1)) {
+        self.ids = ids
+        self.heartbeat = heartbeat
+    }
 
     /// The position that a client sends back.
     package static func cursor(_ text: String?) throws(Problem) -> WatchCursor? {
@@ -35,25 +45,30 @@ package struct WatchPositions {
 
     /// The mark that follows the changes of `news`, if one is due.
     package mutating func mark(after news: WatchNews) -> Mark? {
-        reached = news.cursor
+        reached = news
+        reached?.changes = []
+        hasChanges = hasChanges || !news.changes.isEmpty
         let now = ContinuousClock.now
-        guard news.isReset || now >= beatAt || now >= idAt && news.cursor != lastCursor else { return nil }
-        return Mark(isReset: news.isReset, id: advance(to: news.cursor))
+        guard news.isReset || news.isBehind != wasBehind || now >= beatAt || now >= idAt && hasChanges else {
+            return nil
+        }
+        return Mark(isReset: news.isReset, id: advance(to: news, now: now), isBehind: news.isBehind)
     }
 
     /// The final position, so that the client resumes without repeated events.
     package mutating func lastMark() -> Mark? {
-        guard let reached, reached != lastCursor else { return nil }
-        return Mark(isReset: false, id: advance(to: reached))
+        guard let reached, reached.cursor != lastCursor else { return nil }
+        return Mark(isReset: false, id: advance(to: reached, now: .now), isBehind: reached.isBehind)
     }
 
-    private mutating func advance(to cursor: WatchCursor) -> String? {
-        let (bytes, cost) = ids.encode(cursor)
-        let id = cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
-        lastCursor = cursor
-        beatAt = .now + Self.heartbeat
-        let pause: Int = id == nil ? 100 : 100 + cost / 3
-        idAt = ContinuousClock.now + min(Self.heartbeat, .milliseconds(pause))
+    private mutating func advance(to news: WatchNews, now: ContinuousClock.Instant) -> String? {
+        let (bytes, cost) = ids.encode(positionAfter: news)
+        let id = news.cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
+        lastCursor = news.cursor
+        wasBehind = news.isBehind
+        hasChanges = false
+        beatAt = now + heartbeat - Self.tolerance
+        idAt = now + .milliseconds(id == nil ? 100 : min(1_000, 100 + cost / 3))
         return id
     }
 }

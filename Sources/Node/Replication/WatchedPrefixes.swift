@@ -60,7 +60,7 @@ struct WatchedPrefixes: Sendable {
 
     /// The changes of a prefix from after `version` up to the log's `floor`; `nil` if one may be missing.
     func changes(of prefix: [UInt8], after version: Version, upTo floor: Version) -> [ChosenChange]? {
-        guard let known = prefixes[prefix]?.floor, known <= version else { return nil }
+        guard prefixes.contains(where: { $0.value.floor <= version && prefix.starts(with: $0.key) }) else { return nil }
         return entries.filter { $0.record.version > version && $0.record.version <= floor && $0.key.hasPrefix(prefix) }
     }
 }

@@ -93,7 +93,8 @@ public enum PeerReply: Hashable, Sendable {
     case backup(BackupReply)
     case application([UInt8])
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. In the
-    /// partitions of `lost` some changes are no longer available; this node does not lead those of `unable`.
+    /// partitions of `lost` some changes are no longer available; this node does not lead those of `unable`. Since
+    /// 0.5.0, `reached` leaves out the partitions on which the node cannot report yet.
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unable: [PartitionID])
 }
 

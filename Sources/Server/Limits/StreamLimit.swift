@@ -32,7 +32,12 @@ package final class StreamLimit: Sendable {
             if let owner { open.shares[owner] = own + 1 }
             return nil
         }
-        if let cause { throw Exceeded(message: "too many streams: \(cause); close a stream or raise max_streams") }
+        if let cause {
+            throw Exceeded(
+                message:
+                    "too many streams: \(cause); close a stream or raise max_streams, which the server's memory and "
+                    + "open file limit must also allow")
+        }
         return Place(self, owner)
     }
 

@@ -37,7 +37,8 @@ extension ClusterConfiguration {
             hosts: AcceptedHosts(acceptedHosts), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumRedisValueLength: nodes.map(\.limits.maxRedisValueBytes).max() ?? 0,
-            maximumStreams: nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
+            maximumStreams: budget.forwardedStreams(configured: nodes.map(\.limits.maxStreams)), eventLoopGroup: loops,
+            logger: logger,
             onBound: { _ in onBound() })
     }
 }

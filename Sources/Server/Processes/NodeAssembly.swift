@@ -36,6 +36,7 @@ package struct NodeAssembly: Service {
     private let logger: Logger
     private let engines: [BackendFactory]
     private let budget: ResourceBudget
+    private var maximumWatches: Int { budget.watches(configured: configuration.limits.maxStreams) }
     private let arguments: [String]?
 
     /// - Parameters:
@@ -280,7 +281,7 @@ package struct NodeAssembly: Service {
             configuration, valueBytes: redisValueBytes, budget: budget, node: node, security: security,
             loops: loops.redis, logger: logger)
         let service = KeyService(
-            node: node, maximumWatches: configuration.limits.maxStreams,
+            node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
             frontEndMetrics: metrics(adding: redis.metrics), now: wallMilliseconds)
         let http = makeServer(service, security, loops.http)
@@ -303,7 +304,8 @@ package struct NodeAssembly: Service {
     ) -> NodeHTTPServer {
         NodeHTTPServer(
             sharing: service, host: configuration.listen.host, port: configuration.listen.port,
-            limits: budget.httpLimits(keepAlive: configuration.limits.keepAlive, logger: logger),
+            limits: budget.httpLimits(
+                keepAlive: configuration.limits.keepAlive, watches: maximumWatches, logger: logger),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
             maximumBodyLength: configuration.limits.maxBodyBytes,
             controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],

@@ -6,16 +6,24 @@ import Logging
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
     /// A node inside another program plans as if the machine were this many times smaller, because its host and other
-    /// nodes need the rest. With the usual 1,024 files, a port still has connections beyond the default `max_streams`.
+    /// nodes need the rest. With the usual 1,024 files, a port still has connections beyond `fewestStreams`.
     private static let guestDivisors = (memory: 4, files: 2)
     private static let wantedConnections = 4_096
     private static let wantedRedisConnections = 16_384
     /// The number of files for the backend, the journal and the other nodes.
     private static let internalFiles = 512
+    /// Every machine admits this many streams.
+    private static let fewestStreams: Int = 128
+    /// A `max_streams` up to this is not lowered to fit the machine.
+    private static let literalStreams: Int = 4_096
+    /// Four times the memory of a watch with TLS, so that watches get at most a quarter of the machine.
+    private static let machineBytesPerWatch: Int = 256 << 10
 
     let memory: MemoryPlan
     private let files: Int
     private let isGuest: Bool
+    private let demand: MemoryPlan.Demand
+    private let machineBytes: Int?
 
     /// A machine that is too small only gets a warning, because the budget is a ceiling that most workloads never
     /// reach.
@@ -33,7 +41,9 @@ struct ResourceBudget: Sendable {
 
     init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, machine: (bytes: Int?, files: Int)) {
         let divisors = isGuest ? Self.guestDivisors : (memory: 1, files: 1)
-        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machine.bytes.map { $0 / divisors.memory })
+        self.demand = demand
+        machineBytes = machine.bytes.map { $0 / divisors.memory }
+        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineBytes)
         (files, self.isGuest) = (machine.files / divisors.files, isGuest)
     }
 
@@ -46,7 +56,28 @@ struct ResourceBudget: Sendable {
         min(Self.wantedRedisConnections, max(files / 4, files - Self.wantedConnections - Self.internalFiles))
     }
 
-    func httpLimits(keepAlive: Duration, logger: Logger) -> HTTPServerLimits {
+    /// The files that no listener needs for its ordinary connections.
+    private var spareFiles: Int {
+        let control: Int = (demand.httpPorts - 1) * (connections + connections / 2)
+        return max(
+            0, files - Self.internalFiles - connections - control - (demand.redisListeners > 0 ? redisConnections : 0))
+    }
+
+    /// A node's limit of watches. They get the spare files, and at most a quarter of the ordinary connections.
+    func watches(configured: Int) -> Int {
+        guard configured > Self.literalStreams else { return configured }
+        let fitting: Int = min(spareFiles + connections / 4, (machineBytes ?? .max) / Self.machineBytesPerWatch)
+        return min(configured, max(Self.fewestStreams, fitting))
+    }
+
+    /// A controller's limit of streams, from each node's `max_streams`. A forwarded watch takes two files.
+    func forwardedStreams(configured: [Int]) -> Int {
+        let promised: Int = configured.reduce(0) { $0 + ($1 > Self.literalStreams ? Self.fewestStreams : $1) }
+        return max(promised, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
+    }
+
+    /// - Parameter watches: the port gets further connections for them, as far as there are files.
+    func httpLimits(keepAlive: Duration, watches: Int = 0, logger: Logger) -> HTTPServerLimits {
         if connections < Self.wantedConnections {
             // Most programs keep the usual limit of 1,024 files, and their own calls need no connection.
             logger.log(
@@ -57,7 +88,7 @@ struct ResourceBudget: Sendable {
                 """,
                 metadata: ["files": "\(files)", "connections": "\(connections)"])
         }
-        var limits = HTTPServerLimits(keepAlive: keepAlive, maximumConnections: connections)
+        var limits = HTTPServerLimits(keepAlive: keepAlive, maximumConnections: connections + min(watches, spareFiles))
         (limits.maximumRequestBytes, limits.maximumResponseBytes) = (memory.requestBytes, memory.responseBytes)
         return limits
     }

@@ -234,7 +234,7 @@ final class Clients: @unchecked Sendable {
             if !zip(versions, versions.dropFirst()).allSatisfy(<) {
                 time.fail(.watching, "changes are repeated or out of order: \(versions)")
             }
-            watchPositions[partition] = reached.first?.version
+            watchPositions[partition] = reached.first?.version ?? start.version
             shownValues.formUnion(changes.compactMap(\.record.value))
             time.count(.watchedChanges, changes.count)
         }

@@ -6,7 +6,7 @@ from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
-    "/ttl/{key}", "/count",
+    "/ttl/{key}", "/count", "/session",
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
     "/backup", "/backup/page", "/backup/report", "/restore/floor",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
@@ -74,6 +74,8 @@ def keys(ask, node):
     ask("GET", key, 412, "condition_failed", headers={"If-Match": first})
     ask("GET", key, 400, "bad_condition", headers={"If-Match": "no tag"})
     ask("PUT", key + "?expires_at=4102444800000", 200, body=b"raw", headers={"Content-Type": "text/plain"})
+    ask("PUT", key + "?keep_ttl=true", 200, body=b"raw", headers={"Content-Type": "text/plain"})
+    assert ask("GET", key, 200).content["expires_at"] == 4102444800000
     ask("PUT", key + "?ttl=600", 200, body=b"raw", headers={"Content-Type": "text/plain"})
     ask("PUT", key + "?trace=true", 200, body={"value": "traced", "keep_ttl": True})
     ask("PUT", key, 400, "malformed_json", body={"value": "two", "ttl": 1, "keep_ttl": True})
@@ -181,6 +183,25 @@ def transactions(ask, node, key):
     ask("POST", "/txn", 413, "body_too_large", body=b" " * (9 << 20), headers=JSON)
 
 
+def sessions(ask, node):
+    def send(op, status, ttl=600, **fields):
+        body = {"ttl": ttl, "operations": [{"op": op, "key": "session", **fields}]}
+        (result,) = ask("POST", f"/session?timeout=5000&node={node}", 200, body=body).content["results"]
+        assert result["status"] == status, result
+        return result.get("receipt")
+
+    first = send("put", 200, value="one")
+    second = send("renew", 200, ttl=700, receipt=first)
+    assert send("renew", 409, receipt=first) == second
+    third = send("put", 200, value="two")
+    send("delete", 412, receipt=second)
+    send("delete", 204, receipt=third)
+    send("renew", 404, receipt=third)
+    ask("POST", "/session", 400, "malformed_json", body={"operations": []})
+    ask("POST", "/session", 415, "form_body", body=b"a=b", headers=FORM)
+    ask("POST", "/session", 413, "body_too_large", body=b" " * (9 << 20), headers=JSON)
+
+
 def backups(ask, node):
     ask("GET", f"/backup?node={node}", 200)
     scan = f"/backup/page?partition=0&id={ask.port}&prefix=api&node={node}"
@@ -212,6 +233,8 @@ def watches(ask, other):
         ask.messages("/watch", {"heartbeat"}, headers={"Last-Event-ID": ids[-1]})
     ask.messages("/watch?key=watched/a", {"reset", "put", "delete"}, meanwhile=change)
     ask("GET", "/watch?key=a&prefix=a", 400, "bad_parameter")
+    ask.messages("/watch?heartbeat=60", {"reset"})
+    ask("GET", "/watch?heartbeat=61", 400, "bad_parameter")
     ask("GET", "/watch?key=", 400, "bad_key")
     ask("GET", "/watch", 400, "bad_event_id", headers={"Last-Event-ID": "none"})
 

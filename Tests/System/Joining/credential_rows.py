@@ -57,6 +57,7 @@ ROUTES = [
     ("POST /batch", NOBODY, "", {"operations": [PUT]}),
     ("POST /txn", MEMBERS, "", {"then": [GET]}),
     ("POST /txn", NOBODY, "", {"then": [PUT]}),
+    ("POST /session", NOBODY, "", {"ttl": 60, "operations": [PUT]}),
     ("POST /redis/describe", MEMBERS, "", {}),
     ("POST /backup/report", MEMBERS, "?action=save&outcome=ok"),
     ("PUT /kv/{key}", NOBODY, "", {"value": "changed"}),

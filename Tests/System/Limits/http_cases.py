@@ -141,6 +141,10 @@ def bulk_cases(sizes):
             beyond(400, "malformed_json", "/batch", {"operations": gets("page/", 1_001)}),
             beyond(413, "body_too_large", "/batch", padded({"operations": []}, BODY_BYTES + 1), JSON),
         ],
+        "POST /session": [
+            Request("/session", padded({"ttl": 3_600, "operations": many}, BODY_BYTES), JSON),
+            beyond(400, "malformed_json", "/session", {"ttl": 60, "operations": puts("page/", range(1_001), "")}),
+        ],
         "POST /txn": [
             Request("/txn", transaction(sizes["value_bytes"])),
             Request("/txn", transaction(sizes["value_bytes"]), departs=True),

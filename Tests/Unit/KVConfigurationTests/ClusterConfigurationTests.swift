@@ -26,7 +26,7 @@ import Testing
         #expect(node.limits.overlayBytes == 64 << 20)
         #expect(node.limits.journalSegmentBytes == 16 << 20)
         #expect(node.limits.maxInflight == 4096)
-        #expect(node.limits.maxStreams == 128)
+        #expect(node.limits.maxStreams == 32_768)
         #expect(node.limits.scrubBytesPerSecond == 4 << 20)
         #expect(node.log == LogConfiguration(level: .notice, format: .text))
     }

@@ -136,7 +136,7 @@ import Testing
         var unfollowed = UnfollowedPartitions()
         unfollowed.failed([1, 2], now: 1_000)
         unfollowed.failed([1, 2, 3], now: 2_000)
-        unfollowed.followed([1, 2], except: [PartitionID(2)])
+        unfollowed.followed([1])
         #expect(unfollowed.overdue(now: 3_999).isEmpty)
         #expect(unfollowed.overdue(now: 4_000) == [2])
     }

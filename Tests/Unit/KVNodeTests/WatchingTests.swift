@@ -161,6 +161,37 @@ import Testing
         try await cluster.end(members)
     }
 
+    @Test func `a renewal is silent unless it changes the value, and a put can keep the expiry`() async throws {
+        let cluster = try TestCluster(nodes: 3)
+        let members = try await cluster.startSettled()
+        let (listener, watching) = listen(members[1].node)
+        try await eventually("it may begin") { listener.resets == 1 }
+        let (key, end) = (try Key("key"), Clocks.wallMilliseconds() + 3_600_000)
+        var turn = 0
+        func apply(_ operation: Operation) async throws -> Record {
+            turn += 1
+            _ = await members[turn % 3].node.execute(operation, timeoutMilliseconds: 10_000)
+            let outcome = await members[0].node.execute(.get(key), timeoutMilliseconds: 10_000).outcome
+            guard case .value(let record) = outcome else { throw TestFailure(what: "a value, got \(outcome)") }
+            return record
+        }
+        func put(_ value: String, _ expiry: UInt64, _ condition: Condition = .none) -> Operation {
+            .put(key, value: Array(value.utf8), expiresAt: expiry, condition)
+        }
+        let first = try await apply(put("a", Operation.keptExpiry))
+        let renewed = try await apply(put("a", end, .renewal(first.version)))
+        #expect(first.expiresAt == 0 && renewed.expiresAt == end && renewed.version > first.version)
+        #expect(try await apply(put("a", end + 1, .renewal(first.version))) == renewed)
+        _ = try await apply(put("b", end, .renewal(renewed.version)))
+        #expect(try await apply(put("c", Operation.keptExpiry)).expiresAt == end)
+        let transaction = Transaction(tests: [], then: [put("d", Operation.keptExpiry)], otherwise: [])
+        #expect(try await apply(.transaction(transaction)).expiresAt == end)
+        try await eventually("the last put arrives") { listener.values["key"]?.last == "d" }
+        #expect(listener.values["key"] == ["a", "b", "c", "d"])
+        watching.cancel()
+        try await cluster.end(members)
+    }
+
     @Test func anotherClustersCursorSaysNothing() {
         var cursor = WatchCursor(cluster: 7, partitions: 3)
         cursor.versions[1] = Version(ballot: Ballot(counter: 300, node: NodeID(2)), sequence: 70_000)

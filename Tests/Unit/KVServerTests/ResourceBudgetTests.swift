@@ -1,4 +1,6 @@
 import KVConfiguration
+import KVHTTP
+import Logging
 import Testing
 
 @testable import KVServer
@@ -12,6 +14,18 @@ import Testing
         let (owner, guest) = (budget(isGuest: false), budget(isGuest: true))
         #expect([owner.memory.totalBytes, owner.connections, owner.redisConnections] == [512 << 20, 512, 256])
         #expect([guest.memory.totalBytes, guest.connections, guest.redisConnections] == [128 << 20, 256, 128])
+    }
+
+    @Test(arguments: [
+        (16 << 30, 65_536, 32_768), (16 << 30, 16_384, 12_800), (1 << 30, 65_536, 4_096), (16 << 30, 1_024, 128),
+    ])
+    func `watches fit the machine and leave most connections to other requests`(bytes: Int, files: Int, expected: Int) {
+        let budget = ResourceBudget(.controller, memoryBytes: nil, isGuest: false, machine: (bytes, files))
+        let watches = budget.watches(configured: 32_768)
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let connections = budget.httpLimits(keepAlive: .zero, watches: watches, logger: logger).maximumConnections
+        #expect(watches == expected && budget.watches(configured: 4_096) == 4_096)
+        #expect(connections - watches >= budget.connections * 3 / 4 && connections <= files - 512)
     }
 
     @Test func `configured memory is not divided`() {

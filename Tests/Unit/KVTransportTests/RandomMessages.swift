@@ -175,11 +175,11 @@ struct RandomMessages {
     }
 
     mutating func condition() -> Condition {
-        switch number(below: 5) {
+        switch number(below: level >= ClusterLevel.silentRenewals ? 5 : 4) {
         case 0: .none
         case 1: .present
         case 2: .absent
-        case 3: .renewal(version())
+        case 4: .renewal(version())
         default: .version((0..<number(below: 4)).map { _ in version() })
         }
     }

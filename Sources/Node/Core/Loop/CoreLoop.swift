@@ -62,7 +62,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         let began: NIODeadline = loop.now
         mailbox.take(core.turn)
         workSincePause += loop.now - began
-        guard core.isStopped else { return scheduleTurn(of: core) }
+        guard core.isStopped else { return core.watchers.hasBacklog ? pause() : scheduleTurn(of: core) }
         core.turn(mailbox.close())
         self.core = nil
     }

@@ -29,6 +29,7 @@ final class NodeCore {
     private let applications: Applications
     let calls: ApplicationCalls
     let requests: PeerRequests
+    let watchers: WatchDriver
 
     private var repairs: RepairLimiter
     private var reporter = CoreReporter()
@@ -41,7 +42,7 @@ final class NodeCore {
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
         clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
-        mailbox: ApplicationWorker.Mailbox? = nil,
+        mailbox: ApplicationWorker.Mailbox? = nil, watchInbox: WatchInbox = WatchInbox(),
         onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
@@ -68,6 +69,9 @@ final class NodeCore {
             context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
             backups: BackupRequests(context: context, replicas: replicas, operations: operations, auditor: auditor),
             calls: calls)
+        watchers = WatchDriver(
+            inbox: watchInbox, context: context, cluster: cluster, peers: peers, operations: operations,
+            requests: requests)
         repairs = RepairLimiter(partitions: settings.partitions)
         replicas.start(
             Replicas.Observers(
@@ -106,6 +110,7 @@ final class NodeCore {
         replicas.note(fullNodes: disk.fullNodes())
         advanceApplications()
         system.endTurn()
+        watchers.turn()
         requests.tellWatches()
         replicas.commit()
         peers.flush()
@@ -124,6 +129,7 @@ final class NodeCore {
     /// When a turn is due even without a command. Retries, flushes and audits need short timers, but an idle node
     /// wakes up only to tick its machines.
     var millisecondsUntilNextTurn: UInt64 {
+        if requests.isGatheringChanges { return 1 }
         guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
             !applications.hasNews,
             context.storage.overlayBytes == 0
@@ -152,6 +158,7 @@ final class NodeCore {
     /// Returns whether the controller is waiting for the change.
     private func noteStatus(of replica: Replica) -> Bool {
         operations.note(leader: replica.machine.leader, of: replica.partition)
+        requests.noteChanges(in: replica.partition)
         // In the journal, this precedes the writes that the leader acknowledges from now on.
         if replica.machine.leader != nil { cluster.noteService() }
         context.logger.debug(
@@ -346,6 +353,7 @@ final class NodeCore {
         peers.flush()
         reads.end()
         requests.end()
+        watchers.stop()
         shutdown.end()
         rollback.stop()
         isStopped = true

@@ -100,6 +100,8 @@ final class PeerRequests {
 
     func noteChanges(in partition: PartitionID) { watches.note(changesIn: partition) }
 
+    var isGatheringChanges: Bool { watches.isGathering }
+
     func tellWatches() {
         watches.tell(now: context.now) { [replicas, context] partition, version, prefix, limit in
             // Watches poll, so they need not wait for the reads that they start.

@@ -1,43 +1,75 @@
 internal import KVProtocols
 internal import KVSystem
+internal import Synchronization
 
 /// Encodes the positions of one watch so that they fit in an HTTP header.
-///
+package struct WatchIDs: Sendable {
+    /// The input of `WatchCursor.init(bytes:)`, and the length of the full cursor as a measure of the work.
+    package typealias ID = (bytes: [UInt8], cost: Int)
+
+    private let node: any NodeService
+    private let reader: String?
+    private var own = CursorEncoder()
+
+    /// - Parameter reader: the name of the token, if it is read-only.
+    package init(node: any NodeService, reader: String?) {
+        self.node = node
+        self.reader = reader
+    }
+
+    /// Must also be called every few seconds while the cursor is unchanged. O(partitions) for the first watcher that
+    /// reaches a position, and O(1) for the others of its feed.
+    package mutating func encode(positionAfter news: WatchNews) -> ID {
+        guard let shared = news.ids else { return own.encode(news.cursor, reader: reader, on: node) }
+        own = CursorEncoder()
+        return shared.encoders.locked { [reader, node] in
+            $0[reader, default: CursorEncoder()].encode(news.cursor, reader: reader, on: node)
+        }
+    }
+}
+
+/// The encoders of one feed. Each read-only token has its own, because it has its own pool of checkpoints.
+final class SharedWatchIDs: Sendable {
+    fileprivate let encoders = Mutex<[String?: CursorEncoder]>([:])
+}
+
 /// A cursor grows with the number of partitions. One that is too long is saved on a few nodes as a checkpoint, and the
 /// following IDs hold only the checkpoint's number and the partitions that have changed since.
-package struct WatchIDs: Sendable {
+private struct CursorEncoder: Sendable {
     /// 3 KiB in base64.
     private static let maximumBytes = 2_304
     /// Saving the checkpoint again keeps it from being evicted, and restores it on peers that have restarted.
     private static let refreshMilliseconds: UInt64 = 5_000
 
-    private let node: any NodeService
-    private let reader: String?
+    private var last: (cursor: WatchCursor, id: WatchIDs.ID)?
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
-    private var savedAt: UInt64 = 0
+    private var saveAt: UInt64 = 0
 
-    /// - Parameter reader: the name of the token, if it is read-only.
-    package init(node: any NodeService, reader: String?) { (self.node, self.reader) = (node, reader) }
+    mutating func encode(_ cursor: WatchCursor, reader: String?, on node: any NodeService) -> WatchIDs.ID {
+        defer { saveIfDue(on: node) }
+        if let last, last.cursor == cursor { return last.id }
+        let full: [UInt8] = cursor.bytes
+        let fits: Bool = full.count <= Self.maximumBytes || node.level < ClusterLevel.watchContinuity
+        let bytes: [UInt8] = fits ? full : shorten(cursor, reader: reader)
+        let id: WatchIDs.ID = (bytes, full.count)
+        last = (cursor, id)
+        return id
+    }
 
-    /// Must also be called every few seconds while the cursor is unchanged. O(partitions).
-    /// - Returns: bytes for `WatchCursor.init(bytes:)`, and the length of the full cursor as a measure of the work.
-    package mutating func encode(_ cursor: WatchCursor) -> (id: [UInt8], cost: Int) {
-        let full = cursor.bytes
-        guard full.count > Self.maximumBytes, node.level >= ClusterLevel.watchContinuity else {
-            return (full, full.count)
-        }
-        let now = Clocks.monotonicMilliseconds()
-        var id = cursor.bytes(since: checkpoint)
-        let isTooLong = id.count > Self.maximumBytes
-        if isTooLong {
-            checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
-            id = cursor.bytes(since: checkpoint)
-        }
-        if let checkpoint, isTooLong || now >= savedAt + Self.refreshMilliseconds {
-            node.save(checkpoint: checkpoint.cursor, as: checkpoint.id)
-            savedAt = now
-        }
-        return (id, full.count)
+    private mutating func shorten(_ cursor: WatchCursor, reader: String?) -> [UInt8] {
+        let short: [UInt8] = cursor.bytes(since: checkpoint)
+        // Another watcher's later checkpoint would fill in the partitions that this cursor has not started.
+        let isExact: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
+        if isExact, short.count <= Self.maximumBytes { return short }
+        checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
+        saveAt = 0
+        return cursor.bytes(since: checkpoint)
+    }
+
+    private mutating func saveIfDue(on node: any NodeService) {
+        guard let checkpoint, case let now = Clocks.monotonicMilliseconds(), now >= saveAt else { return }
+        node.save(checkpoint: checkpoint.cursor, as: checkpoint.id)
+        saveAt = now + Self.refreshMilliseconds
     }
 }
 

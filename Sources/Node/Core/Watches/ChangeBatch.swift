@@ -1,0 +1,32 @@
+import KVProtocols
+import KVReplication
+import Synchronization
+
+/// Changes from one response of a leader. Watchers of the same keys share a batch, so its memory is counted once.
+final class ChangeBatch: Sendable {
+    /// The size of all batches that a node's watchers have not finished with.
+    final class Memory: Sendable {
+        fileprivate let used = Atomic(0)
+
+        var bytes: Int { used.load(ordering: .relaxed) }
+    }
+
+    let changes: [ChosenChange]
+    let bytes: Int
+    private let memory: Memory
+
+    init(_ changes: [ChosenChange], in memory: Memory) {
+        self.changes = changes
+        self.memory = memory
+        bytes = changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) + 256 }
+        memory.used.add(bytes, ordering: .relaxed)
+    }
+
+    deinit { memory.used.subtract(bytes, ordering: .relaxed) }
+
+    /// The changes that pass the test; `nil` if none does.
+    func filter(_ isIncluded: (ChosenChange) -> Bool) -> ChangeBatch? {
+        let kept: [ChosenChange] = changes.filter(isIncluded)
+        return kept.isEmpty ? nil : kept.count == changes.count ? self : ChangeBatch(kept, in: memory)
+    }
+}

@@ -1,0 +1,113 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+/// A poll at a leader, which collects changes until it has a response.
+final class WaitingWatch {
+    /// A response takes no further partition's changes beyond these limits.
+    private static let maximumChanges: Int = 1_000
+    private static let maximumBytes: Int = 1 << 20
+    /// A feed that polls again immediately gets the changes of this many milliseconds in one response.
+    private static let gatherMilliseconds: UInt64 = 5
+
+    /// The positions up to which changes were examined. They also move past changes that do not match the prefix.
+    private var partitions: [WatchedPartition]
+    private let places: [PartitionID: Int]
+    private let prefix: [UInt8]
+    private let values: Bool
+    private let askedAt: UInt64
+    private let deadline: UInt64
+    private var completion: (@Sendable (PeerReply?) -> Void)?
+    private var found: [ChosenChange] = []
+    private var foundBytes: Int = 0
+    private var lost: [PartitionID] = []
+    private var unable: [PartitionID] = []
+    /// The places of the partitions whose leader has not been able to report on them.
+    private var unconfirmed: Set<Int> = []
+    /// The places of the partitions that must be examined again even without news.
+    private var unfinished: Set<Int> = []
+    private var isNew: Bool = true
+    /// Whether a partition without a position has got its first one.
+    private var hasBeginnings: Bool = false
+
+    init(
+        partitions: [WatchedPartition], prefix: [UInt8], values: Bool, askedAt: UInt64, deadline: UInt64,
+        completion: @escaping @Sendable (PeerReply?) -> Void
+    ) {
+        self.partitions = partitions
+        self.prefix = prefix
+        self.values = values
+        self.askedAt = askedAt
+        self.deadline = deadline
+        self.completion = completion
+        places = Dictionary(zip(partitions.lazy.map(\.partition), 0...)) { $1 }
+    }
+
+    /// Whether a response with these changes may have had no space for further ones.
+    static func mayBeFull(_ changes: [ChosenChange]) -> Bool {
+        changes.count >= maximumChanges || changes.reduce(0) { $0 + bytes(of: $1) } >= maximumBytes
+    }
+
+    private static func bytes(of change: ChosenChange) -> Int {
+        change.key.bytes.count + (change.record.value?.count ?? 0)
+    }
+
+    var isFinished: Bool { completion == nil }
+    var isGathering: Bool { !found.isEmpty }
+    private var isFull: Bool { found.count >= Self.maximumChanges || foundBytes >= Self.maximumBytes }
+
+    func fail() { completion.take()?(nil) }
+
+    /// Collects new changes, and responds if it is time.
+    func update(changed: [PartitionID], retries: Bool, now: UInt64, _ look: Watches.Look) {
+        guard !isFinished else { return }
+        if isNew {
+            // The first partition varies, or busy ones could fill every response and starve the others.
+            for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, look) }
+            isNew = false
+        } else {
+            for partition in changed { if let place = places[partition] { examine(place, look) } }
+            if retries, !unfinished.isEmpty { for place in unfinished.sorted() { examine(place, look) } }
+        }
+        guard isComplete(now: now) else { return }
+        let reached: [WatchedPartition] = partitions.indices.filter { !unconfirmed.contains($0) }.map { partitions[$0] }
+        completion.take()?(.changes(exchange(&found, with: []), reached: reached, lost: lost, unable: unable))
+    }
+
+    private func isComplete(now: UInt64) -> Bool {
+        if now >= deadline || isFull || !lost.isEmpty || !unable.isEmpty { return true }
+        if hasBeginnings, unconfirmed.isEmpty { return true }
+        return !found.isEmpty && now >= askedAt + Self.gatherMilliseconds
+    }
+
+    private func examine(_ place: Int, _ look: Watches.Look) {
+        let watched: WatchedPartition = partitions[place]
+        guard !isFull else { return }
+        if !unfinished.isEmpty { unfinished.remove(place) }
+        switch look(watched.partition, watched.version, prefix, Self.maximumChanges) {
+        case .told(let changes, let upTo):
+            if watched.version == nil { hasBeginnings = true }
+            partitions[place].version = upTo
+            take(changes)
+            // Changes of other keys count against the limit, so more may follow.
+            if changes.count >= Self.maximumChanges { examine(place, look) }
+        case .lost(let upTo):
+            lost.append(watched.partition)
+            partitions[place].version = upTo
+        case .notYet:
+            unfinished.insert(place)
+            if isNew { unconfirmed.insert(place) }
+            return
+        case .notLeading, nil: unable.append(watched.partition)
+        }
+        if !unconfirmed.isEmpty { unconfirmed.remove(place) }
+    }
+
+    private func take(_ changes: [ChosenChange]) {
+        for var change in changes where change.key.hasPrefix(prefix) && !change.key.isProbe {
+            if !values, change.record.value != nil { change.record.value = [] }
+            found.append(change)
+            foundBytes += Self.bytes(of: change)
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import KVProtocols
+import KVTransport
+
+/// Runs the `WatchHub` within the core's turns, and sends its polls.
+final class WatchDriver: WatchRoutes {
+    /// The time for a response to arrive, before the leader counts as silent.
+    private static let timeoutMilliseconds: UInt64 = 2_500
+
+    private let hub = WatchHub()
+    private let inbox: WatchInbox
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let operations: OperationRunner
+    private let requests: PeerRequests
+
+    init(
+        inbox: WatchInbox, context: CoreContext, cluster: ClusterState, peers: Peers, operations: OperationRunner,
+        requests: PeerRequests
+    ) {
+        self.inbox = inbox
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.operations = operations
+        self.requests = requests
+    }
+
+    var hasBacklog: Bool { hub.hasBacklog }
+
+    func turn() {
+        guard inbox.hasEvents || hub.feedCount > 0 || hub.hasBacklog else { return }
+        var replies: [(poll: WatchPoll, reply: PeerReply?)] = []
+        for event in inbox.takeEvents() {
+            switch event {
+            case .join(let id, let scope, let start): hub.join(id, scope, from: start, now: context.now)
+            case .wait(let id): hub.wait(id, now: context.now)
+            case .leave(let id): hub.leave(id)
+            case .reply(let poll, let reply): replies.append((poll, reply))
+            }
+        }
+        let work: WatchHub.Work = hub.turn(replies, now: context.now, routes: self)
+        for (id, delivery) in work.deliveries {
+            if let delivery { inbox.deliver(delivery, to: id) } else { inbox.leave(id) }
+        }
+        for poll in work.polls {
+            requests.ask(poll.node, poll.request, deadline: context.now + Self.timeoutMilliseconds) { [inbox] in
+                inbox.post(.reply(poll, $0))
+            }
+        }
+    }
+
+    func stop() { inbox.close() }
+
+    func leader(of partition: Int) -> NodeID? { operations.leader(of: PartitionID(UInt16(partition))) }
+
+    func lacksLink(toReplicaOf partition: Int) -> Bool {
+        cluster.map?.partitions[partition].everyone.contains { $0 != cluster.me && !peers.connected.contains($0) }
+            == true
+    }
+
+    func distrust(_ node: NodeID, in partition: PartitionID) { operations.distrust(node, partition) }
+}

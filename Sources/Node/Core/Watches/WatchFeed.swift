@@ -1,0 +1,112 @@
+import KVProtocols
+import KVTransport
+
+/// Follows the changes of one scope with one poll for each leader, for any number of watchers. It never waits for them.
+final class WatchFeed {
+    /// How long a leader holds a poll while there are no changes.
+    private static let waitMilliseconds: UInt32 = 2_000
+    /// The same where an empty response is news too.
+    private static let shortWaitMilliseconds: UInt32 = 50
+
+    let id: Int
+    let scope: WatchScope
+    let ids = SharedWatchIDs()
+    private(set) var cursor: WatchCursor
+    /// The leader of each partition that is being followed.
+    private(set) var leaders: [Int: NodeID] = [:]
+    private(set) var unfollowed = UnfollowedPartitions()
+    private let partitions: Range<Int>
+    /// The partitions that are neither followed nor being probed.
+    private var unprobed: [Int]
+    /// The leaders that need a new poll.
+    private var due: Set<NodeID> = []
+    private var generations: [NodeID: Int] = [:]
+    /// The leaders whose last response had no space for more changes.
+    private var backlogged: Set<NodeID> = []
+
+    init(id: Int, scope: WatchScope, from cursor: WatchCursor) {
+        self.id = id
+        self.scope = scope
+        self.cursor = cursor
+        partitions = scope.partitions(of: cursor.versions.count)
+        unprobed = Array(partitions)
+    }
+
+    var followsAll: Bool { leaders.count == partitions.count }
+
+    /// Whether changes in these partitions, which are one or all, arrive as they are committed.
+    func isCurrent(in some: Range<Int>) -> Bool {
+        guard some.count == 1 else { return followsAll && backlogged.isEmpty }
+        return leaders[some.lowerBound].map { !backlogged.contains($0) } ?? false
+    }
+
+    func takeProbes(now: UInt64, routes: some WatchRoutes) -> [WatchPoll] {
+        guard !unprobed.isEmpty else { return [] }
+        unfollowed.failed(unprobed, now: now)
+        let groups: [NodeID?: [Int]] = Dictionary(grouping: unprobed, by: routes.leader)
+        unprobed = groups[nil] ?? []
+        return groups.keys.compactMap { $0 }.sorted().map {
+            poll(.probe(feed: id), $0, groups[$0] ?? [], wait: Self.shortWaitMilliseconds)
+        }
+    }
+
+    func takePolls() -> [WatchPoll] {
+        exchange(&due, with: []).sorted().compactMap { node in
+            let led: [Int] = partitions.filter { leaders[$0] == node }
+            guard !led.isEmpty else {
+                backlogged.remove(node)
+                return nil
+            }
+            return poll(
+                .follow(feed: id, generation: generations[node, default: 0]), node, led,
+                wait: backlogged.contains(node) ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
+        }
+    }
+
+    /// Whether another poll has replaced this one, and fetches its changes again.
+    func hasReplaced(_ poll: WatchPoll) -> Bool {
+        guard case .follow(_, let generation) = poll.purpose else { return false }
+        return generation != generations[poll.node]
+    }
+
+    /// Returns whether the feed has become current in a partition.
+    func advance(by response: WatchPoll.Response, to poll: WatchPoll) -> Bool {
+        // An unchanged cursor keeps its storage, which makes it cheap to compare.
+        for (index, version) in response.reached where cursor.versions[index] != version {
+            cursor.versions[index] = version
+        }
+        let confirmed: [Int] = poll.confirmed(by: response)
+        if confirmed.count < poll.partitions.count {
+            let failed: [Int] = Set(poll.partitions.map(\.index)).subtracting(confirmed).sorted()
+            for index in failed { leaders[index] = nil }
+            unprobed += failed
+        }
+        var hasCaughtUp: Bool = true
+        if case .probe = poll.purpose {
+            guard !confirmed.isEmpty else { return false }
+            for index in confirmed { leaders[index] = poll.node }
+            unfollowed.followed(confirmed)
+        } else {
+            hasCaughtUp = backlogged.remove(poll.node) != nil
+        }
+        if WaitingWatch.mayBeFull(response.changes) { backlogged.insert(poll.node) }
+        generations[poll.node, default: 0] += 1
+        due.insert(poll.node)
+        return hasCaughtUp
+    }
+
+    private func poll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ asked: [Int], wait: UInt32) -> WatchPoll {
+        WatchPoll(
+            purpose: purpose, node: node, scope: scope,
+            partitions: asked.map { WatchedPartition($0, after: cursor.versions[$0]) }, waitMilliseconds: wait)
+    }
+}
+
+/// The part of a node's routing that feeds need.
+protocol WatchRoutes {
+    /// The node that probably leads the partition.
+    func leader(of partition: Int) -> NodeID?
+    /// Whether the partition may have a leader that other nodes can reach and this node cannot.
+    func lacksLink(toReplicaOf partition: Int) -> Bool
+    func distrust(_ node: NodeID, in partition: PartitionID)
+}

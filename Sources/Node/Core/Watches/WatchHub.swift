@@ -1,0 +1,182 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+/// A node's watchers and the feeds that they share. It has no I/O and no clock: each turn returns the polls to send and
+/// the deliveries to make.
+final class WatchHub {
+    struct Limits {
+        /// Up to this many scopes have a feed of their own.
+        var exactFeeds: Int = 128
+        /// A watcher with this many bytes in its queue detaches from its feed.
+        var queueBytes: Int = 4 << 20
+        /// Beyond this many bytes in all queues, only watchers that are idle get further changes.
+        var totalBytes: Int = 64 << 20
+        /// The polls of detached watchers that one leader has at a time.
+        var catchUps: Int = 16
+        /// Watchers can share the core's event loop, where a long fan-out would delay requests and heartbeats.
+        var watchersPerTurn: Int = 64
+    }
+
+    struct Work {
+        var polls: [WatchPoll] = []
+        /// `nil` ends the watch, so that its client resumes at another node.
+        var deliveries: [(watcher: Int, delivery: Watcher.Delivery?)] = []
+    }
+
+    /// The interval of retries.
+    private static let tickMilliseconds: UInt64 = 50
+    /// The watchers' heartbeats are spread over the ticks of a second.
+    private static let phases: Int = 20
+
+    let memory = ChangeBatch.Memory()
+    private let limits: Limits
+    private var watchers: [Int: Watcher] = [:]
+    private var audiences: [Int: FeedAudience] = [:]
+    private var feeds: [WatchScope: Int] = [:]
+    private var newFeeds: [WatchFeed] = []
+    /// The watchers that may need a poll or a delivery.
+    private var pending = UniqueQueue()
+    /// The watchers that become pending at the next tick.
+    private var retries: [Int] = []
+    private var catchUps = CatchUpQueue()
+    private var phases = [Set<Int>](repeating: [], count: WatchHub.phases)
+    /// For each feed, the partitions that a missing link keeps it from following.
+    private var unreachable: [Int: Set<Int>] = [:]
+    private var lastTick: UInt64 = 0
+
+    init(limits: Limits = Limits()) { self.limits = limits }
+
+    var feedCount: Int { feeds.count }
+    /// Whether another turn is due without a tick or a response.
+    var hasBacklog: Bool { !pending.isEmpty }
+
+    /// - Parameter id: must never be used again.
+    func join(_ id: Int, _ scope: WatchScope, from start: WatchCursor, now: UInt64) {
+        let shared: WatchScope =
+            feeds[scope] != nil ? scope : scope.feed(among: feeds.keys, exactFeeds: limits.exactFeeds)
+        if feeds[shared] == nil {
+            // The leaders may not have the older changes of a wider scope.
+            let cursor: WatchCursor =
+                shared == scope ? start : WatchCursor(cluster: start.cluster, partitions: start.versions.count)
+            let feed = WatchFeed(id: id, scope: shared, from: cursor)
+            feeds[shared] = id
+            audiences[id] = FeedAudience(feed)
+            newFeeds.append(feed)
+        }
+        guard let audience = feeds[shared].flatMap({ audiences[$0] }) else { return }
+        let watcher = Watcher(id: id, scope: scope, feed: audience.feed, from: start, now: now)
+        audience.add(watcher)
+        watchers[id] = watcher
+        phases[id % Self.phases].insert(id)
+        pending.append(id)
+    }
+
+    func leave(_ id: Int) {
+        guard let watcher = watchers.removeValue(forKey: id), let audience = audiences[watcher.feed.id] else { return }
+        phases[id % Self.phases].remove(id)
+        audience.remove(watcher)
+        guard audience.isEmpty else { return }
+        audiences[watcher.feed.id] = nil
+        feeds[watcher.feed.scope] = nil
+    }
+
+    /// Notes that the watcher's client is ready for one delivery.
+    func wait(_ id: Int, now: UInt64) {
+        guard let watcher = watchers[id] else { return }
+        watcher.isWaiting = true
+        if watcher.hasNews(now: now) || watcher.awaitsFeed { pending.append(id) }
+    }
+
+    /// - Parameter replies: those since the last turn. Every poll must get one, which is `nil` if it failed.
+    func turn(_ replies: [(poll: WatchPoll, reply: PeerReply?)], now: UInt64, routes: some WatchRoutes) -> Work {
+        var work = Work()
+        for (poll, reply) in replies { work.polls += receive(poll.response(from: reply), to: poll, now, routes) }
+        for feed in exchange(&newFeeds, with: []) { work.polls += feed.takeProbes(now: now, routes: routes) }
+        if now / Self.tickMilliseconds > lastTick { work.polls += tick(now, routes) }
+        for _ in 0..<limits.watchersPerTurn {
+            guard let id = pending.popFirst() else { break }
+            guard let watcher = watchers[id] else { continue }
+            watcher.settle(now: now)
+            if hasSpace(watcher) { for node in watcher.leadersToPoll { catchUps.add(id, for: node) } }
+            guard watcher.isWaiting, watcher.hasNews(now: now) else { continue }
+            if isCutOff(watcher, now: now) {
+                leave(id)
+                work.deliveries.append((id, nil))
+            } else {
+                work.deliveries.append((id, watcher.takeDelivery(now: now)))
+            }
+        }
+        let concurrency: Int = memory.bytes < limits.totalBytes ? limits.catchUps : 1
+        work.polls += catchUps.takePolls(concurrency: concurrency) { watchers[$0]?.catchUpPoll(to: $1) }
+        return work
+    }
+
+    private func hasSpace(_ watcher: Watcher) -> Bool {
+        memory.bytes < limits.totalBytes
+            ? watcher.queuedBytes < limits.queueBytes : watcher.isWaiting && watcher.queuedBytes == 0
+    }
+
+    private func isCutOff(_ watcher: Watcher, now: UInt64) -> Bool {
+        guard let lost = unreachable[watcher.feed.id],
+            now >= watcher.joinedAt + UnfollowedPartitions.timeoutMilliseconds
+        else { return false }
+        return watcher.partitions.count > 1 || lost.contains(watcher.partitions.lowerBound)
+    }
+
+    private func receive(
+        _ response: WatchPoll.Response, to poll: WatchPoll, _ now: UInt64, _ routes: some WatchRoutes
+    ) -> [WatchPoll] {
+        switch poll.purpose {
+        case .catchUp(let id):
+            catchUps.finish(id, at: poll.node)
+            guard let isUseful = watchers[id]?.catchUp(by: response, to: poll, memory: memory, now: now) else {
+                return []
+            }
+            if isUseful { pending.append(id) } else { retries.append(id) }
+            return []
+        case .probe(let id), .follow(let id, _):
+            guard let audience = audiences[id], !audience.feed.hasReplaced(poll) else { return [] }
+            for partition in response.misrouted { routes.distrust(poll.node, in: partition) }
+            distribute(response, to: audience, now: now)
+            if audience.feed.advance(by: response, to: poll) || !response.gaps.isEmpty {
+                for watcher in audience.all where watcher.awaitsFeed { pending.append(watcher.id) }
+            }
+            return audience.feed.takePolls()
+        }
+    }
+
+    private func distribute(_ response: WatchPoll.Response, to audience: FeedAudience, now: UInt64) {
+        if !response.gaps.isEmpty { for watcher in audience.all { watcher.note(gaps: response.gaps, now: now) } }
+        audience.distribute(response.changes) { changes, watchers in
+            let batch = ChangeBatch(changes, in: memory)
+            for watcher in watchers {
+                if watcher.isWaiting, watcher.queuedBytes == 0 { pending.append(watcher.id) }
+                if hasSpace(watcher) { watcher.take(batch) } else { watcher.skip(batch) }
+            }
+        }
+    }
+
+    private func tick(_ now: UInt64, _ routes: some WatchRoutes) -> [WatchPoll] {
+        let tick: UInt64 = now / Self.tickMilliseconds
+        for passed in (lastTick + 1..<tick + 1).suffix(Self.phases) {
+            let phase = Int(passed % UInt64(Self.phases))
+            // A watcher that has just had changes is due sooner, to report the position after them.
+            let early: [Int] = phases[(phase + Self.phases / 2) % Self.phases].filter {
+                watchers[$0]?.hadChanges == true
+            }
+            for id in (early + phases[phase]).sorted() {
+                watchers[id]?.isDue = true
+                pending.append(id)
+            }
+        }
+        lastTick = tick
+        for id in exchange(&retries, with: []) { pending.append(id) }
+        unreachable = [:]
+        return audiences.values.map(\.feed).filter { !$0.followsAll }.sorted { $0.id < $1.id }.flatMap { feed in
+            let lost: [Int] = feed.unfollowed.overdue(now: now).filter(routes.lacksLink)
+            if !lost.isEmpty { unreachable[feed.id] = Set(lost) }
+            return feed.takeProbes(now: now, routes: routes)
+        }
+    }
+}

@@ -1,0 +1,96 @@
+import KVSystem
+import KVTransport
+import Synchronization
+
+/// Connects the tasks of watchers to the core. It is separate from the core's mailbox, so that a watch can end while
+/// the core is blocked. Safe from any thread.
+final class WatchInbox: Sendable {
+    enum Event: Sendable {
+        case join(Int, WatchScope, WatchCursor)
+        case wait(Int)
+        case leave(Int)
+        case reply(WatchPoll, PeerReply?)
+    }
+
+    private typealias Waiter = CheckedContinuation<Watcher.Delivery?, Never>
+
+    private struct State {
+        var events: [Event] = []
+        /// The open watches, with the tasks that wait for a delivery.
+        var open: [Int: Waiter?] = [:]
+        var lastID: Int = 0
+        var isClosed: Bool = false
+    }
+
+    private let state = Mutex(State())
+    private let isFilled = Atomic(false)
+    private let wakeCore: @Sendable () -> Void
+
+    init(wakeCore: @escaping @Sendable () -> Void = {}) { self.wakeCore = wakeCore }
+
+    // MARK: Watchers
+
+    func join(_ scope: WatchScope, from start: WatchCursor) -> Int {
+        state.locked { state in
+            state.lastID += 1
+            if !state.isClosed {
+                state.open[state.lastID] = .some(nil)
+                state.events.append(.join(state.lastID, scope, start))
+            }
+            return state.lastID
+        }
+    }
+
+    /// Waits for the next delivery; `nil` once the watch has ended.
+    func next(for id: Int) async -> Watcher.Delivery? {
+        await withCheckedContinuation { waiter in
+            let isOpen: Bool = state.locked { state in
+                guard let index = state.open.index(forKey: id) else { return false }
+                state.open.values[index] = waiter
+                state.events.append(.wait(id))
+                return true
+            }
+            if isOpen { signal() } else { waiter.resume(returning: nil) }
+        }
+    }
+
+    /// Ends a watch. Repeating it is harmless.
+    func leave(_ id: Int) {
+        guard let waiter = state.locked({ $0.open.removeValue(forKey: id) }) else { return }
+        post(.leave(id))
+        waiter?.resume(returning: nil)
+    }
+
+    /// Ends the watches that are open now.
+    func endAll() {
+        for id in state.locked({ Array($0.open.keys) }) { leave(id) }
+    }
+
+    // MARK: The core
+
+    var hasEvents: Bool { isFilled.load(ordering: .relaxed) }
+
+    func post(_ event: Event) {
+        state.locked { if !$0.isClosed { $0.events.append(event) } }
+        signal()
+    }
+
+    func takeEvents() -> [Event] {
+        guard isFilled.exchange(false, ordering: .acquiringAndReleasing) else { return [] }
+        return state.locked { exchange(&$0.events, with: []) }
+    }
+
+    func deliver(_ delivery: Watcher.Delivery, to id: Int) {
+        state.locked { $0.open[id]?.take() }?.resume(returning: delivery)
+    }
+
+    /// Ends all current and future watches.
+    func close() {
+        state.locked { $0.isClosed = true }
+        endAll()
+    }
+
+    private func signal() {
+        if !isFilled.exchange(true, ordering: .acquiringAndReleasing) { wakeCore() }
+    }
+}

@@ -1,0 +1,42 @@
+import KVProtocols
+
+/// The keys of a watcher or a feed.
+struct WatchScope: Hashable, Sendable {
+    let prefix: [UInt8]
+    /// Whether only the key that equals `prefix` matches.
+    var isKey: Bool = false
+    let values: Bool
+
+    func matches(_ key: Key) -> Bool { isKey ? key.bytes == prefix : key.hasPrefix(prefix) }
+
+    /// The partitions that can hold the keys.
+    func partitions(of count: Int) -> Range<Int> {
+        guard isKey else { return 0..<count }
+        let only = Int(Key(unchecked: prefix).partition(of: count).rawValue)
+        return only..<only + 1
+    }
+}
+
+extension WatchScope {
+    /// This many feeds must share a prefix before further watchers get one feed for all of that prefix.
+    private static let familySize: Int = 16
+
+    /// Chooses the feed for a watcher whose scope has none, so that a node has about `2 * exactFeeds` feeds at most.
+    ///
+    /// A wider feed also receives changes that no watcher needs, so it is as narrow as the existing feeds suggest.
+    func feed(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
+        guard feeds.count >= exactFeeds else { return self }
+        var common: [Int] = []
+        var covered: Int = 0
+        for feed in feeds where feed.values == values {
+            let length: Int = zip(feed.prefix, prefix).lazy.prefix { $0 == $1 }.count { _ in true }
+            common.append(length)
+            if !feed.isKey, length == feed.prefix.count { covered = max(covered, length) }
+        }
+        if feeds.count < 2 * exactFeeds {
+            covered = max(covered, common.sorted(by: >).dropFirst(Self.familySize - 1).first ?? 0)
+            if covered == 0 { return self }
+        }
+        return WatchScope(prefix: Array(prefix.prefix(covered)), values: values)
+    }
+}

@@ -1,0 +1,179 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+/// One watch: its undelivered changes, and the partitions in which its position differs from its feed's.
+///
+/// In each partition it is in one of three states. *Attached*, it has the feed's position and needs no state.
+/// *Detached*, because it is new or its queue was full, it ignores the feed and polls the leader itself. *Ahead*, after
+/// such a poll has overtaken the feed, it takes only the feed's later changes.
+final class Watcher {
+    /// Everything since the previous delivery.
+    struct Delivery: Sendable {
+        let batches: [ChangeBatch]
+        /// The state after the batches.
+        let news: WatchNews
+    }
+
+    /// A reset waits this long for the remaining partitions, so that the client usually lists the keys only once.
+    private static let resetDelayMilliseconds: UInt64 = 1_000
+    /// A feed reaches any real position sooner. Leaders before 0.5.0 repeat a position that they have not checked yet.
+    private static let aheadMilliseconds: UInt64 = 5_000
+
+    let id: Int
+    let scope: WatchScope
+    let feed: WatchFeed
+    let partitions: Range<Int>
+    let joinedAt: UInt64
+    /// Whether its client has finished with the previous delivery.
+    var isWaiting: Bool = false
+    /// Whether it needs a delivery even without changes, for a heartbeat.
+    var isDue: Bool = false
+    private(set) var queuedBytes: Int = 0
+    private(set) var hadChanges: Bool = false
+    private var queue: [ChangeBatch] = []
+    private var detached: [Int: Version?] = [:]
+    private var ahead: [Int: (version: Version, since: UInt64)] = [:]
+    /// Since when a reset is owed, and the position before the missing changes, beyond which no client may resume.
+    private var gap: (since: UInt64, cursor: WatchCursor)?
+    private var wasBehind: Bool = true
+
+    init(id: Int, scope: WatchScope, feed: WatchFeed, from start: WatchCursor, now: UInt64) {
+        self.id = id
+        self.scope = scope
+        self.feed = feed
+        joinedAt = now
+        partitions = scope.partitions(of: start.versions.count)
+        for index in partitions where start.versions[index] != feed.cursor.versions[index] {
+            detached[index] = .some(start.versions[index])
+        }
+    }
+
+    private var isAttached: Bool { detached.isEmpty && ahead.isEmpty }
+    private var isBehind: Bool { gap != nil || !detached.isEmpty || !feed.isCurrent(in: partitions) }
+
+    /// Whether it matters to this watcher when its feed becomes current.
+    var awaitsFeed: Bool { wasBehind || gap != nil || !detached.isEmpty }
+
+    private func position(in index: Int) -> Version? {
+        if let own = detached[index] { return own }
+        guard let own = ahead[index]?.version else { return feed.cursor.versions[index] }
+        return max(own, feed.cursor.versions[index] ?? own)
+    }
+
+    private var cursor: WatchCursor {
+        var cursor: WatchCursor = feed.cursor
+        for index in detached.keys { cursor.versions[index] = position(in: index) }
+        for index in ahead.keys { cursor.versions[index] = position(in: index) }
+        return cursor
+    }
+
+    private func partition(of change: ChosenChange) -> Int {
+        Int(change.key.partition(of: feed.cursor.versions.count).rawValue)
+    }
+
+    private func enqueue(_ batch: ChangeBatch?) {
+        guard let batch else { return }
+        queue.append(batch)
+        queuedBytes += batch.bytes
+    }
+
+    // MARK: The feed's responses, before the feed advances
+
+    func note(gaps: [Int], now: UInt64) {
+        for index in gaps where partitions.contains(index) && detached[index] == nil {
+            if gap == nil { gap = (now, cursor) }
+            ahead[index] = nil
+        }
+    }
+
+    func take(_ batch: ChangeBatch) {
+        guard !isAttached else { return enqueue(batch) }
+        let unseen: ChangeBatch? = batch.filter { change in
+            let index: Int = partition(of: change)
+            return detached[index] == nil && ahead[index].map { change.record.version > $0.version } ?? true
+        }
+        enqueue(unseen)
+    }
+
+    /// Leaves a batch's changes at the leader, until the queue has space for them.
+    func skip(_ batch: ChangeBatch) {
+        guard detached.count < partitions.count else { return }
+        for change in batch.changes { detach(partition(of: change)) }
+    }
+
+    private func detach(_ index: Int) {
+        detached[index] = .some(position(in: index))
+        ahead[index] = nil
+    }
+
+    // MARK: Catching up
+
+    /// Attaches where the feed has passed this watcher.
+    func settle(now: UInt64) {
+        guard !isAttached else { return }
+        for (index, own) in ahead {
+            if position(in: index) == feed.cursor.versions[index] {
+                ahead[index] = nil
+            } else if now >= own.since + Self.aheadMilliseconds {
+                detach(index)
+            }
+        }
+        // An empty dictionary keeps its capacity.
+        if ahead.isEmpty { ahead = [:] }
+    }
+
+    /// The leaders that it needs to poll. It leaves finding them to the feed.
+    var leadersToPoll: [NodeID] { detached.isEmpty ? [] : Set(detached.keys.compactMap { feed.leaders[$0] }).sorted() }
+
+    func catchUpPoll(to node: NodeID) -> WatchPoll? {
+        let led: [Int] = detached.keys.filter { feed.leaders[$0] == node }.sorted()
+        guard !led.isEmpty else { return nil }
+        return WatchPoll(
+            purpose: .catchUp(watcher: id), node: node, scope: scope,
+            partitions: led.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
+    }
+
+    /// Returns whether the response was of any use.
+    func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.Memory, now: UInt64) -> Bool {
+        // After a leader change, another poll may have fetched the same changes.
+        guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }
+        if gap == nil, !response.gaps.isEmpty { gap = (now, cursor) }
+        enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
+        var isUseful: Bool = !response.changes.isEmpty
+        for (index, version) in response.reached { detached[index] = version }
+        for index in poll.confirmed(by: response) {
+            guard let own = response.reached[index], let shared = feed.cursor.versions[index], own >= shared else {
+                continue
+            }
+            detached[index] = nil
+            if own > shared { ahead[index] = (own, now) }
+            isUseful = true
+        }
+        if detached.isEmpty { detached = [:] }
+        return isUseful
+    }
+
+    // MARK: Delivering
+
+    func hasNews(now: UInt64) -> Bool { !queue.isEmpty || isDue || wasBehind && !isBehind || isResetDue(now: now) }
+
+    private func isResetDue(now: UInt64) -> Bool {
+        guard let gap else { return false }
+        return now >= gap.since + Self.resetDelayMilliseconds || partitions.allSatisfy { position(in: $0) != nil }
+    }
+
+    func takeDelivery(now: UInt64) -> Delivery {
+        let isReset: Bool = isResetDue(now: now)
+        if isReset { gap = nil }
+        var news = WatchNews(isReset: isReset, cursor: gap?.cursor ?? cursor)
+        news.isBehind = isBehind
+        if isAttached, gap == nil { news.ids = feed.ids }
+        wasBehind = news.isBehind
+        hadChanges = !queue.isEmpty
+        isDue = false
+        isWaiting = false
+        queuedBytes = 0
+        return Delivery(batches: exchange(&queue, with: []), news: news)
+    }
+}

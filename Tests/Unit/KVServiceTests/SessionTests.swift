@@ -1,0 +1,81 @@
+import KVOperations
+import KVProtocols
+import KVSecurity
+import Testing
+
+@testable import KVService
+
+@Suite struct SessionTests {
+    private let key = try! Key("key")
+    private let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 7)
+    private let expiry = Fixture.now + 3_123
+    private var receipt: SessionReceipt { SessionReceipt(value: [1], expiresAt: expiry) }
+    private var written: Outcome { .written(version, acks: 2, required: 2, value: nil) }
+
+    private func stored(_ value: [UInt8], _ expiresAt: UInt64) -> Outcome {
+        .value(Record(key: key, version: version, value: value, expiresAt: expiresAt))
+    }
+
+    private func run(_ operations: [SessionOperation], ttl: Double = 10, on fixture: Fixture) async throws
+        -> [SessionResult]
+    {
+        try await fixture.service.run(
+            session: operations, ttl: ttl, timeout: 60_000, as: .everything, lease: fixture.lease)
+    }
+
+    @Test(arguments: [9, 10]) func `a renewal is a compare-and-swap that is silent from level 10`(level: Int)
+        async throws
+    {
+        let fixture = Fixture(.init(level: level, outcomes: [stored([1], expiry), written]))
+        guard case .held(let next) = try await run([.renew(key, receipt)], on: fixture)[0] else {
+            Issue.record("the renewal failed")
+            return
+        }
+        let condition: Condition = level == 10 ? .renewal(version) : .version([version])
+        #expect(fixture.operations == [.get(key), .put(key, value: [1], expiresAt: Fixture.now + 10_123, condition)])
+        #expect(SessionReceipt(next.description) == SessionReceipt(value: [1], expiresAt: Fixture.now + 10_123))
+    }
+
+    @Test func `no other record is renewed or deleted`() async throws {
+        let renewed = stored([1], expiry + 1_500)
+        let others = [stored([2], expiry), stored([1], 0), stored([1], expiry + 1), stored([1], expiry - 500)]
+        for found in others + [.absent, renewed, .unknown(acked: 0, required: 2)] {
+            for operation in [SessionOperation.renew(key, receipt), .delete(key, receipt)] {
+                let fixture = Fixture(.init(outcomes: [found]))
+                switch try await run([operation], on: fixture)[0] {
+                case .outdated(let next): #expect(found == renewed && next.expiresAt == expiry + 1_500)
+                case .failed: #expect(found != renewed)
+                case .held, .deleted: Issue.record("\(operation) succeeded on \(found)")
+                }
+                #expect(fixture.operations == [.get(key)])
+            }
+        }
+    }
+
+    @Test func `a request beyond the limits applies nothing`() async throws {
+        let fixture = Fixture(.init(outcomes: [written]))
+        let puts = try (0...1_000).map { SessionOperation.put(try Key("k\($0)"), value: []) }
+        let large = SessionOperation.put(key, value: Array(repeating: 0, count: 65_537))
+        await expectError(.badParameter) { try await run(puts, on: fixture) }
+        await expectError(.badParameter) { try await run([puts[0]], ttl: 0.5, on: fixture) }
+        await expectError(.duplicateKey) { try await run([puts[0], puts[0]], on: fixture) }
+        await expectError(.valueTooLarge) { try await run([large], on: fixture) }
+        #expect(fixture.operations.isEmpty)
+        _ = try await run(puts.dropLast(), on: fixture)
+        #expect(Set(fixture.operations).count == 1_000)
+    }
+
+    @Test(arguments: Entry.allCases) func `older leaders are never asked to keep an expiry`(entry: Entry) async {
+        let put = Operation.put(key, value: [], expiresAt: Operation.keptExpiry, .none)
+        await expectError(.upgradeUnfinished) { try await Fixture(.init(level: 9)).run(put, via: entry) }
+    }
+
+    @Test(arguments: Entry.allCases) func `no lasting write is accepted where backups would omit it`(entry: Entry) async
+    {
+        let hidden = Key(unchecked: Key.probePrefix + [65])
+        let puts = [0, Fixture.now + 600_000, .max].map { Operation.put(hidden, value: [], expiresAt: $0, .none) }
+        for operation in puts + [.increment(hidden, by: 1)] {
+            await expectError(.badParameter) { try await Fixture().run(operation, via: entry) }
+        }
+    }
+}
