@@ -101,6 +101,7 @@ final class NodeCore {
             // Waits also end without an event, when a read hangs.
             resumePrefetched()
         }
+        reads.endTurn()
         replicas.giveUpUnmetPeers()
         operations.retryWaiting()
         auditor.advance(isCalm: operations.isCalm)

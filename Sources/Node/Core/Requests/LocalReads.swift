@@ -30,8 +30,6 @@ final class LocalReads {
     /// Beyond these limits a read blocks the event loop instead of waiting.
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
-    /// A barrier behind a value that no quorum has space for never passes, and a prefix delete needs the page anyway.
-    private static let fullBarrierMilliseconds: UInt64 = 500
 
     /// Once a turn has taken this long, further pages wait for the next one, so that heartbeats pass between them.
     private static let pageTurnMilliseconds: UInt64 = 20
@@ -43,6 +41,9 @@ final class LocalReads {
     private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
     /// The pages that wait for a later turn, oldest first.
     private var postponed: [Job] = []
+    /// The pages that were requested from this leader in the current turn.
+    private var arrived: [Job] = []
+    private var barriers = PageBarriers()
     /// When the last turn that scanned a page began.
     private var pageTurn: UInt64?
 
@@ -106,7 +107,14 @@ final class LocalReads {
         _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        startPage(.leaderPage(partitions, request, deadline: deadline, completion))
+        arrived.append(.leaderPage(partitions, request, deadline: deadline, completion))
+    }
+
+    /// Scans the turn's pages together, so that they share their barriers.
+    func endTurn() {
+        guard !arrived.isEmpty else { return }
+        for job in exchange(&arrived, with: []) { startPage(job) }
+        barriers.begin(on: operations, now: context.now)
     }
 
     private var isTurnSpent: Bool {
@@ -124,6 +132,7 @@ final class LocalReads {
         resumeFetched()
         // As a second attempt, a page is dropped if its deadline has passed.
         while !postponed.isEmpty, !isTurnSpent { run(postponed.removeFirst(), attempt: 2) }
+        barriers.begin(on: operations, now: context.now)
     }
 
     private func resumeFetched() {
@@ -133,6 +142,7 @@ final class LocalReads {
         for entry in all {
             if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPage && isTurnSpent) {
                 run(entry.job, attempt: entry.attempt + 1)
+                barriers.begin(on: operations, now: context.now)
             } else {
                 waiting.append(entry)
             }
@@ -141,7 +151,7 @@ final class LocalReads {
 
     /// Fails the waiting reads, as the node stops.
     func end() {
-        for job in waiting.map(\.job) + postponed {
+        for job in waiting.map(\.job) + postponed + exchange(&arrived, with: []) {
             switch job {
             case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
             case .records(_, _, let completion): completion(.failure(CoreLoop.stopped))
@@ -184,14 +194,7 @@ final class LocalReads {
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
             guard let page = merge(led, request, wall: context.wall, mayBlock: mayBlock) else { break }
             let unable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
-            let barrier = Barrier(page, count: led.count, unable: unable, completion: completion)
-            for partition in led {
-                let limit = operations.lacksSpace(in: partition) ? context.now + Self.fullBarrierMilliseconds : .max
-                operations.begin(
-                    partition, .barrier, deadline: min(deadline, limit),
-                    from: .listing { barrier.end(partition, $0 == .passed) })
-            }
-            return
+            return barriers.add(page, of: led, unable: unable, deadline: deadline, completion: completion)
         }
         waiting.append((job, attempt, context.prefetcher.takeMisses()))
     }
@@ -210,34 +213,5 @@ final class LocalReads {
         }
         for (partition, key, error) in page.damaged { auditor.foundDamaged(partition, key, error, isCurrent: true) }
         return page
-    }
-}
-
-/// Collects the barriers of one page.
-///
-/// `@unchecked Sendable`: created and called on the core's thread only, as every completion is.
-private final class Barrier: @unchecked Sendable {
-    private let entries: [KeyRecord]
-    private let reach: Key?
-    private let completion: @Sendable (PeerReply?) -> Void
-    private var count: Int
-    private var unable: Set<PartitionID>
-
-    init(_ page: PageMerge, count: Int, unable: Set<PartitionID>, completion: @escaping @Sendable (PeerReply?) -> Void)
-    {
-        (entries, reach, self.completion, self.count) = (page.entries, page.reach, completion, count)
-        self.unable = unable.union(page.incomplete)
-        finishIfComplete()
-    }
-
-    func end(_ partition: PartitionID, _ hasPassed: Bool) {
-        if !hasPassed { unable.insert(partition) }
-        count -= 1
-        finishIfComplete()
-    }
-
-    /// The page may contain uncommitted records of the partitions in `unable`. The caller removes them.
-    private func finishIfComplete() {
-        if count == 0 { completion(.list(entries, reach: reach, unable: unable.sorted())) }
     }
 }
