@@ -11,9 +11,7 @@ extension Node {
     private static let lookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
-        guard let joined = await core.perform({ $0.cluster.identity.cluster }),
-            let cluster = joined
-        else {
+        guard let cluster = await core.perform({ $0.cluster.identity.cluster }) else {
             throw StorageError(.closed, "this node has not joined a cluster yet, or is stopping")
         }
         let scope = WatchScope(prefix: request.prefix, isKey: request.key != nil, values: request.values)

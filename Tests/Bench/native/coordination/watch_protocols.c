@@ -63,7 +63,9 @@ void open_watch(Watcher *watcher) {
     }
     char target[128];
     sprintf(target, "GET /watch?%s=%s", has_distinct_keys ? "key" : "prefix", watcher->key);
-    http_call(&watcher->call, on_event, target, watcher->last_id.start ?: "", "");
+    char headers[4096];
+    snprintf(headers, sizeof headers, "Accept: text/event-stream;progress=true\r\n%s", watcher->last_id.start ?: "");
+    http_call(&watcher->call, on_event, target, headers, "");
 }
 
 void put_wave(Call *call, Handler *handle, const char *key, long wave, bool has_short_timeout) {
