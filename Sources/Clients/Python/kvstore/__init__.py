@@ -20,6 +20,8 @@ from ._expiry import Expiry
 from ._lock import FencingToken, HeldLock, LockLost
 from ._lock_waiter import LockTimeout
 from ._protocol import Parsed as Parsed
+from ._session import AsyncSession, Session
+from ._session_state import LossReason as LossReason
 from ._types import Change, Comparison, Delete, Entry, Get, Increment, Put, Reset, Result, Transacted
 from ._types import Kind as Kind
 from ._types import Operation as Operation
@@ -28,6 +30,7 @@ from ._validation import LONGEST_TIMEOUT as LONGEST_TIMEOUT
 from ._validation import LONGEST_TTL as LONGEST_TTL
 from ._validation import LONGEST_VALUE as LONGEST_VALUE
 from ._validation import version_key
+from ._view import AsyncView, View
 from ._watch import Watch
 
 __version__ = "0.5.0"
@@ -35,6 +38,8 @@ __version__ = "0.5.0"
 __all__ = [
     "AsyncClient",
     "AsyncHeldLock",
+    "AsyncSession",
+    "AsyncView",
     "AsyncWatch",
     "Change",
     "Client",
@@ -57,9 +62,11 @@ __all__ = [
     "Refused",
     "Reset",
     "Result",
+    "Session",
     "StoreError",
     "Transacted",
     "Unavailable",
+    "View",
     "Watch",
     "version_key",
 ]

@@ -22,9 +22,11 @@ from ._listing import _list_entries, _list_keys, _selection
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Attempts
+from ._session import AsyncSession, _async_session
 from ._transactions import _transaction
 from ._types import Comparison, Entry, Operation, Result, Transacted
 from ._validation import _key, _utf8
+from ._view import AsyncView, _async_view
 
 
 class AsyncClient(_BaseClient):
@@ -36,8 +38,8 @@ class AsyncClient(_BaseClient):
     A call that is cancelled before it is sent is never sent. A write that is cancelled later may still be applied.
 
     Up to 512 calls run concurrently, and up to 65,536 more wait in arrival order. Waiting counts against a call's
-    timeout. A call that cannot start raises NotApplied or Unavailable with the code `client_overloaded`. Watches and
-    locks are exempt. A call after `aclose`, or from another event loop, raises Invalid.
+    timeout. A call that cannot start raises NotApplied or Unavailable with the code `client_overloaded`. Watches,
+    locks and sessions are exempt. A call after `aclose`, or from another event loop, raises Invalid.
     """
 
     async def __aenter__(self) -> AsyncClient:
@@ -55,7 +57,8 @@ class AsyncClient(_BaseClient):
 
         Watches end. Other calls and lock waits raise Invalid, or OutcomeUnknown if a write was in flight. Held locks
         are lost: each is released if its block exits within a second, and expires otherwise. Pending releases finish
-        first, which can take as long as their timeouts if the cluster is unavailable.
+        first, which can take as long as their timeouts if the cluster is unavailable. Views stop, and the keys of open
+        sessions are lost and expire.
         """
         if not self._runtime.is_closed:
             self._runtime.check()
@@ -82,10 +85,11 @@ class AsyncClient(_BaseClient):
         ttl: float | timedelta | None = None,
         if_version: str | None = None,
         if_absent: bool = False,
+        keep_ttl: bool = False,
         timeout: float | timedelta | None = None,
     ) -> str:
         """Durably writes a value and returns its version. See `Client.put`."""
-        return await _put(self._limited_to(timeout), key, value, ttl, if_version, if_absent)
+        return await _put(self._limited_to(timeout), key, value, ttl, if_version, if_absent, keep_ttl)
 
     async def delete(
         self, key: str | bytes, *, if_version: str | None = None, timeout: float | timedelta | None = None
@@ -193,13 +197,14 @@ class AsyncClient(_BaseClient):
         *,
         after: str | None = None,
         values: bool = True,
+        heartbeat: float | timedelta | None = None,
         timeout: float | timedelta | None = None,
     ) -> AsyncWatch:
         """Watches the keys that start with `prefix`. See `Client.watch`.
 
         Use it as `async with store.watch(prefix) as changes`, which waits until the watch has started.
         """
-        return self._limited_to(timeout)._new_watch(_utf8(prefix), after, values, is_key=False)
+        return self._limited_to(timeout)._new_watch(_utf8(prefix), after, values, is_key=False, heartbeat=heartbeat)
 
     def watch_key(
         self,
@@ -207,10 +212,11 @@ class AsyncClient(_BaseClient):
         *,
         after: str | None = None,
         values: bool = True,
+        heartbeat: float | timedelta | None = None,
         timeout: float | timedelta | None = None,
     ) -> AsyncWatch:
         """Like `watch`, for exactly one key. It follows only that key's partition."""
-        return self._limited_to(timeout)._new_watch(_key(key), after, values, is_key=True)
+        return self._limited_to(timeout)._new_watch(_key(key), after, values, is_key=True, heartbeat=heartbeat)
 
     def lock(
         self,
@@ -230,6 +236,22 @@ class AsyncClient(_BaseClient):
         """
         return self._locks.hold(self, name, ttl, wait, label)
 
+    # Sessions and views
+
+    def session(self, *, ttl: float | timedelta = 10.0) -> AbstractAsyncContextManager[AsyncSession]:
+        """Keeps up to 1,000 keys alive for the duration of an `async with` block. See `Client.session`.
+
+        A cancelled block deletes the keys. The task waits up to 0.25 s for that, and the deletes then continue in the
+        background.
+        """
+        return _async_session(self, self._locks, ttl)
+
+    def view(
+        self, prefix: str | bytes = "", *, max_bytes: int = 64 << 20, timeout: float | timedelta | None = None
+    ) -> AbstractAsyncContextManager[AsyncView]:
+        """Keeps a local map of the keys that start with `prefix` in an `async with` block. See `Client.view`."""
+        return _async_view(self._limited_to(timeout), _utf8(prefix), max_bytes)
+
     # Hooks of the shared logic
 
     def _create_runtime(self) -> _AsyncRuntime:
@@ -237,10 +259,12 @@ class AsyncClient(_BaseClient):
         self._watches: weakref.WeakSet[AsyncWatch] = weakref.WeakSet()
         return self._runtime
 
-    def _new_watch(self, prefix: str, after: str | None, values: bool, is_key: bool) -> AsyncWatch:
+    def _new_watch(
+        self, prefix: str, after: str | None, values: bool, is_key: bool, heartbeat: float | timedelta | None = None
+    ) -> AsyncWatch:
         if self._runtime.is_closed:
             raise _closed()
-        watch = AsyncWatch(self, prefix, after, values, is_key)
+        watch = AsyncWatch(self, prefix, after, values, is_key, heartbeat)
         self._watches.add(watch)
         return watch
 

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import math
 from collections.abc import AsyncIterator
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from ._async_waiting import _expire
@@ -32,9 +33,17 @@ class AsyncWatch(_Watcher, AsyncIterator[Change | Reset]):
 
     _connection = None  # For `__del__`, if `__init__` has failed.
 
-    def __init__(self, client: AsyncClient, prefix: str, after: str | None, values: bool, is_key: bool) -> None:
+    def __init__(
+        self,
+        client: AsyncClient,
+        prefix: str,
+        after: str | None,
+        values: bool,
+        is_key: bool,
+        heartbeat: float | timedelta | None = None,
+    ) -> None:
         """Not for applications; use `AsyncClient.watch`."""
-        super().__init__(client, prefix, after, values, is_key)
+        super().__init__(client, prefix, after, values, is_key, heartbeat)
         self._runtime = client._runtime
         self._reading: asyncio.Timeout | None = None
 

@@ -17,9 +17,11 @@ from ._lock import HeldLock, _lock
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed
 from ._runtime import _run
+from ._session import Session, _session
 from ._transactions import _transaction
 from ._types import Comparison, Entry, Operation, Result, Transacted
 from ._validation import _key, _utf8
+from ._view import View, _view
 from ._watch import Watch
 
 
@@ -64,6 +66,7 @@ class Client(_BaseClient):
         ttl: float | timedelta | None = None,
         if_version: str | None = None,
         if_absent: bool = False,
+        keep_ttl: bool = False,
         timeout: float | timedelta | None = None,
     ) -> str:
         """Writes a value and returns its version, after a write quorum has synced it to disk.
@@ -76,6 +79,7 @@ class Client(_BaseClient):
             ttl: seconds until the key expires, up to 100 years.
             if_version: write only if the key has this version.
             if_absent: write only if the key does not exist.
+            keep_ttl: keep the key's expiry instead of removing it. It excludes `ttl`, and costs another round trip.
 
         Raises:
             Conflict: the condition failed.
@@ -84,7 +88,7 @@ class Client(_BaseClient):
             Invalid: an argument is invalid or the value is too large.
             Refused, NotThisStore
         """
-        return _run(_put(self._limited_to(timeout), key, value, ttl, if_version, if_absent))
+        return _run(_put(self._limited_to(timeout), key, value, ttl, if_version, if_absent, keep_ttl))
 
     def delete(
         self, key: str | bytes, *, if_version: str | None = None, timeout: float | timedelta | None = None
@@ -251,10 +255,11 @@ class Client(_BaseClient):
         *,
         after: str | None = None,
         values: bool = True,
+        heartbeat: float | timedelta | None = None,
         timeout: float | timedelta | None = None,
     ) -> Watch:
         """Like `watch`, for exactly one key. It follows only that key's partition."""
-        return Watch(self._limited_to(timeout), _key(key), after, values, is_key=True)._started()
+        return Watch(self._limited_to(timeout), _key(key), after, values, is_key=True, heartbeat=heartbeat)._started()
 
     def lock(
         self,
@@ -288,6 +293,7 @@ class Client(_BaseClient):
         *,
         after: str | None = None,
         values: bool = True,
+        heartbeat: float | timedelta | None = None,
         timeout: float | timedelta | None = None,
     ) -> Watch:
         """Watches the keys that start with `prefix`, from now or from the position of an earlier watch.
@@ -300,11 +306,46 @@ class Client(_BaseClient):
             after: the `position` of an earlier watch, from any client of the cluster. If it is omitted or too old,
                 the first item is a Reset.
             values: whether changes include values.
+            heartbeat: whole seconds between the heartbeats of an idle watch, from 1 to 60. A hung node is noticed after
+                two of them and 8 s. Servers before release 0.5.0 reject it.
             timeout: the time limit of the first connection. It does not limit the wait for a change.
 
-        Cost: a dedicated connection, with a heartbeat every second.
+        Cost: a dedicated connection, with a heartbeat every second by default.
         """
-        return Watch(self._limited_to(timeout), _utf8(prefix), after, values)._started()
+        return Watch(self._limited_to(timeout), _utf8(prefix), after, values, heartbeat=heartbeat)._started()
+
+    def session(self, *, ttl: float | timedelta = 10.0) -> AbstractContextManager[Session]:
+        """Keeps up to 1,000 keys alive for the duration of a `with` block, and then deletes them.
+
+        The block is not interrupted if a key is lost, so use `lost` or `wait_lost`. Leaving takes at most `ttl` or the
+        client's timeout, whichever is shorter. If the deletes fail, a warning is logged and the keys expire.
+
+        Cost: one request every third of `ttl`, which writes every key and changes its version.
+
+        Args:
+            ttl: seconds until the keys of a crashed program expire, from 1 to 86400.
+        """
+        return _session(self, ttl)
+
+    def view(
+        self, prefix: str | bytes = "", *, max_bytes: int = 64 << 20, timeout: float | timedelta | None = None
+    ) -> AbstractContextManager[View]:
+        """Keeps a local map of the keys that start with `prefix` for the duration of a `with` block.
+
+        Entering waits until the view is current. It applies transactions whole, never returns to an older version of
+        a key between resets, and keeps its last state during an outage.
+
+        Cost: a watch, and a listing after each reset. During a listing, the view holds both the old and the new state.
+
+        Args:
+            max_bytes: the limit for keys and values, plus 256 bytes per key. A view that would exceed it stops.
+            timeout: the time limit for entering, and for each page of a listing.
+
+        Raises:
+            Unavailable: on entry, if the view is not current in time.
+            Invalid, Refused, NotThisStore: on entry. Later, they stop the view; see `View.error`.
+        """
+        return _view(self._limited_to(timeout), _utf8(prefix), max_bytes)
 
     def _create_runtime(self) -> _BlockingRuntime:
         return _BlockingRuntime()

@@ -22,6 +22,12 @@ class _Event:
     id: str | None
     data: bytes
 
+    def is_behind(self) -> bool:
+        try:
+            return _object(json.loads(self.data)).get("behind") is True
+        except (RecursionError, TypeError, ValueError) as error:
+            raise _Garbled("a heartbeat is malformed") from error
+
     def change(self) -> Change:
         try:
             document = _object(json.loads(self.data))

@@ -8,7 +8,7 @@ from datetime import timedelta
 from ._base_client import _BaseClient
 from ._batch_sender import SMALL_VALUE
 from ._errors import Invalid, _Missing
-from ._protocol import _Answer, _Request
+from ._protocol import _Answer, _put_fields, _Request
 from ._types import Delete, Entry, Get, Increment, Put
 from ._validation import _condition, _key, _number, _path, _text, _ttl, _value
 
@@ -35,6 +35,7 @@ async def _put(
     ttl: float | timedelta | None,
     if_version: str | None,
     if_absent: bool,
+    keep_ttl: bool,
 ) -> str:
     name = _key(key)
     if if_absent and if_version is not None:
@@ -44,8 +45,12 @@ async def _put(
         fields["If-None-Match"] = "*"
     query = {} if ttl is None else {"ttl": repr(_ttl(ttl))}
     body = _value(value)
+    if keep_ttl:
+        # Earlier releases support it only in a JSON body.
+        fields["Content-Type"] = "application/json"
+        body = json.dumps(_put_fields(Put(name, body, ttl, keep_ttl))).encode()
     request = _Request("PUT", _path(name), key=name, query=query, fields=fields, body=body, is_write=True)
-    is_combinable = if_version is None and not if_absent and len(body) <= SMALL_VALUE
+    is_combinable = if_version is None and not if_absent and not keep_ttl and len(body) <= SMALL_VALUE
     operation = Put(name, body, ttl) if is_combinable else None
     return await client._call(request, lambda answer: answer.written(name)[0], operation=operation)
 

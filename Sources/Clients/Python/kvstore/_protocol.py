@@ -191,7 +191,7 @@ class _Item:
         name, key = type(operation).__name__.lower(), _key(operation.key)
         document: dict[str, Any] = {"op": name, "key": key}
         if isinstance(operation, Put):
-            document |= {"value": base64.b64encode(_value(operation.value)).decode(), "encoding": "base64"}
+            document |= _put_fields(operation)
         if isinstance(operation, (Put, Increment)) and operation.ttl is not None:
             document["ttl"] = _ttl(operation.ttl)
         if isinstance(operation, Increment):
@@ -215,6 +215,14 @@ class _Item:
             return Result(version=_version(document) if self.operation == "put" else None)
         error = _problem(document, self.operation != "get", None)
         return Result() if isinstance(error, _Missing) else Result(error=error)
+
+
+def _put_fields(put: Put) -> dict[str, Any]:
+    """The value and `keep_ttl` as they are sent. Earlier releases reject `keep_ttl` in a batch even if it is false."""
+    if put.keep_ttl and put.ttl is not None:
+        raise Invalid("ttl and keep_ttl are mutually exclusive")
+    fields = {"value": base64.b64encode(_value(put.value)).decode(), "encoding": "base64"}
+    return fields | {"keep_ttl": True} if put.keep_ttl else fields
 
 
 def _comparison(comparison: Comparison) -> dict[str, Any]:

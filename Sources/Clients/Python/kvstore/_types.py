@@ -53,11 +53,15 @@ class Get:
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """Writes a key, in a batch or a transaction. `ttl` is in seconds, or a timedelta."""
+    """Writes a key, in a batch or a transaction. `ttl` is in seconds, or a timedelta.
+
+    `keep_ttl` keeps the key's expiry instead of removing it. It excludes `ttl`, and needs cluster level 10.
+    """
 
     key: str | bytes
     value: bytes
     ttl: float | timedelta | None = None
+    keep_ttl: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,12 +81,12 @@ class Increment:
 
 
 def _unpickle(self: Any, state: list[Any]) -> None:
-    """Applies the defaults of fields that pickles from version 0.1 lack."""
+    """Applies the defaults of fields that pickles from earlier versions lack."""
     type(self).__init__(self, *state)
 
 
 # Assigned here because early Python 3.11 releases overwrite a __setstate__ in the body of a dataclass with slots.
-Increment.__setstate__ = Change.__setstate__ = _unpickle  # type: ignore[attr-defined]
+Put.__setstate__ = Increment.__setstate__ = Change.__setstate__ = _unpickle  # type: ignore[attr-defined]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from . import _fork
@@ -29,8 +30,17 @@ class Watch(_Watcher, Iterator[Change | Reset]):
         Refused, Invalid, NotThisStore
     """
 
-    def __init__(self, client: Client, prefix: str, after: str | None, values: bool, *, is_key: bool = False) -> None:
-        super().__init__(client, prefix, after, values, is_key)
+    def __init__(
+        self,
+        client: Client,
+        prefix: str,
+        after: str | None,
+        values: bool,
+        *,
+        is_key: bool = False,
+        heartbeat: float | timedelta | None = None,
+    ) -> None:
+        super().__init__(client, prefix, after, values, is_key, heartbeat)
         self._busy = threading.RLock()
         _fork.register(self)
 

@@ -6,6 +6,7 @@ import asyncio
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
+from datetime import timedelta
 from time import monotonic
 
 from ._base_client import _BaseClient
@@ -15,16 +16,24 @@ from ._events import _KINDS, _Event, _EventParser
 from ._protocol import _Request
 from ._routing import _Attempts
 from ._types import Change, Reset
-from ._validation import _TOKEN
+from ._validation import _TOKEN, _seconds
 
 _SILENCE_SECONDS = 10.0
-"""The read timeout of a watch. Servers send a heartbeat every second."""
+"""The read timeout of a watch. Servers send a heartbeat every second by default."""
 
 
 class _Watcher(ABC):
     """A subclass ensures that there is one reader at a time, and that another thread or task can stop it."""
 
-    def __init__(self, client: _BaseClient, prefix: str, after: str | None, values: bool, is_key: bool) -> None:
+    def __init__(
+        self,
+        client: _BaseClient,
+        prefix: str,
+        after: str | None,
+        values: bool,
+        is_key: bool,
+        heartbeat: float | timedelta | None = None,
+    ) -> None:
         self._client = client
         self._query = {"key" if is_key else "prefix": prefix} | ({} if values else {"values": "false"})
         self._position = self._reached = after
@@ -37,6 +46,12 @@ class _Watcher(ABC):
         self._ending = client._router.runtime.flag()
         if after is not None and not _TOKEN.fullmatch(after):
             raise Invalid("`after` must be the position of an earlier watch")
+        self._silence = _SILENCE_SECONDS
+        if heartbeat is not None:
+            if (seconds := _seconds(heartbeat, "heartbeat")) not in range(1, 61):
+                raise Invalid("heartbeat must be a whole number of seconds from 1 to 60")
+            self._query["heartbeat"] = str(int(seconds))
+            self._silence += 2 * (seconds - 1)
 
     @property
     def position(self) -> str | None:
@@ -149,7 +164,7 @@ class _Watcher(ABC):
                 self._position = self._reached = None
                 raise Unavailable("the watch position is no longer valid") from error
         answer.read(lambda answer: answer.expect(200, "text/event-stream"))
-        connection.deadline, connection.patience = math.inf, _SILENCE_SECONDS
+        connection.deadline, connection.patience = math.inf, self._silence
         self._parser = _EventParser()
         self._has_begun = True
 

@@ -1,0 +1,111 @@
+"""The public views of both clients."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import AsyncIterator, ItemsView, Iterator, Mapping, ValuesView
+from datetime import timedelta
+
+from ._base_client import _BaseClient
+from ._errors import StoreError
+from ._runtime import _run
+from ._types import Entry
+from ._validation import _seconds
+from ._view_follower import _Follower
+
+
+class _BaseView(Mapping[str, Entry]):
+    def __init__(self, follower: _Follower) -> None:
+        """Not for applications; use the client's `view`."""
+        self._follower, self._state = follower, follower.state
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the view is connected and has caught up. It takes up to 5 s to notice a hung node.
+
+        Even a current view trails the cluster, so it may lack a write that has just been acknowledged.
+        """
+        return self._state.is_current
+
+    @property
+    def revision(self) -> int:
+        """A local counter, from 1, that increases when the entries or `is_current` change."""
+        return self._state.revision
+
+    @property
+    def error(self) -> StoreError | None:
+        """Why the view has stopped permanently, or None. An outage does not stop it."""
+        return self._follower.error
+
+    def snapshot(self) -> dict[str, Entry]:
+        """A copy of the entries, in no particular order. Separate lookups could straddle a transaction."""
+        with self._follower.changed.lock:
+            return dict(self._state.published.entries)
+
+    def items(self) -> ItemsView[str, Entry]:
+        """The items of a `snapshot`."""
+        return self.snapshot().items()
+
+    def values(self) -> ValuesView[Entry]:
+        """The entries of a `snapshot`."""
+        return self.snapshot().values()
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.snapshot())
+
+    def __getitem__(self, key: str) -> Entry:
+        with self._follower.changed.lock:
+            return self._state.published.entries[key]
+
+    def __len__(self) -> int:
+        with self._follower.changed.lock:
+            return len(self._state.published.entries)
+
+    async def _wait_changed(self, after: int, timeout: float | timedelta | None) -> int:
+        return await self._follower.wait(after, math.inf if timeout is None else _seconds(timeout, "timeout"))
+
+
+class View(_BaseView):
+    """A thread-safe, read-only map from full keys to entries, which a background thread updates.
+
+    Reading it sends no request and never fails. A session's renewals are silent, so the `version` and `expires_at` of
+    its keys are out of date. In a forked child, the view is closed.
+    """
+
+    def wait_changed(self, after: int, timeout: float | timedelta | None = None) -> int:
+        """Blocks until `revision` exceeds `after`, or for `timeout` seconds, and returns `revision`.
+
+        Raises:
+            Invalid: the view is closed (code `view_closed`) or has exceeded its size limit (`view_too_large`).
+            Refused, NotThisStore
+        """
+        return _run(self._wait_changed(after, timeout))
+
+
+class AsyncView(_BaseView):
+    """A read-only map from full keys to entries, which a background task updates. See `View`."""
+
+    async def wait_changed(self, after: int, timeout: float | timedelta | None = None) -> int:
+        """Waits until `revision` exceeds `after`, and returns it. See `View.wait_changed`."""
+        return await self._wait_changed(after, timeout)
+
+
+@contextlib.contextmanager
+def _view(client: _BaseClient, prefix: str, max_bytes: int) -> Iterator[View]:
+    follower = _Follower(client, prefix, max_bytes)
+    try:
+        _run(follower.open())
+        yield View(follower)
+    finally:
+        follower._stop()
+
+
+@contextlib.asynccontextmanager
+async def _async_view(client: _BaseClient, prefix: str, max_bytes: int) -> AsyncIterator[AsyncView]:
+    follower = _Follower(client, prefix, max_bytes)
+    try:
+        await follower.open()
+        yield AsyncView(follower)
+    finally:
+        follower._stop()
