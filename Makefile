@@ -253,6 +253,10 @@ app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
 	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
+.PHONY: session-faults
+session-faults: fault-dependencies .build/releases/1d1fc10/kv ## Check sessions and views under faults and an upgrade [SEED=1]
+	Tests/System/Nemesis/sessions $(if $(SEED),--seed $(SEED))
+
 .PHONY: redis-long
 redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis clients, job queues and Redis under faults [SEED=1]
 	@.ci/install-redis-clients long

@@ -186,6 +186,7 @@ LONG = [
     long("mutants", "make mutants"),
     long("upgrade", "make upgrade-test"),
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
+    long("sessions", "make session-faults SEED=$seed"),
     long("outside-package", "Tests/System/Library/outside"),
     long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
