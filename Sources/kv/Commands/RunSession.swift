@@ -7,6 +7,7 @@ import KVServer
 struct RunSession: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "session", abstract: "Keep keys alive while a command runs.",
+        usage: "kv session [<options>] <key=value> ... -- <command> ...",
         discussion: """
             Writes the keys, renews them while the command runs, and then deletes them:
 
@@ -25,11 +26,15 @@ struct RunSession: AsyncParsableCommand {
     @Option(help: .duration("The time until the keys expire after a crash, from 1s to 24h."))
     var ttl = DurationArgument<Seconds>(seconds: 10)
 
-    @Argument(help: ArgumentHelp("Up to 1000 keys, with values of up to 64 KiB.", valueName: "key=value"))
-    var entries: [String] = []
+    @Argument(
+        help: ArgumentHelp(
+            "Up to 1000 keys with values of up to 64 KiB, and after -- the command and its arguments.",
+            valueName: "key=value"))
+    var words: [String] = []
 
-    @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
-
+    /// The parser allows only one list of arguments, and does not report where the -- was.
+    private var command: [String] { Array(RawArguments.all.drop { $0 != "--" }.dropFirst()) }
+    private var entries: [String] { words.dropLast(command.count) }
     private var lifetime: Duration { .milliseconds(ttl.milliseconds) }
 
     func validate() throws {

@@ -17,6 +17,13 @@ class SessionCommandTests(LockCase):
         self.finish(holder, 42)
         self.assertEqual(self.keys(), [])
 
+    def test_the_arguments_of_the_command_are_not_parsed(self) -> None:
+        words = ["--help", "--", "", "a=b", "--ttl", "-h", "--=", "---x"]
+        start = [self.cluster.executable, "--url", self.url, "session", f"{self.name}=v", "--ttl", "10m", "--"]
+        printer = self.spawn([*start, "printf", "%s|", *words])
+        self.assertEqual(self.line(printer), "|".join(words) + "|")
+        self.exits(printer, 0)
+
     def test_a_signal_reaches_the_command_and_the_keys_are_deleted(self) -> None:
         holder = self.session("--ttl", "10m", f"{self.name}=v", script="echo ready; exec cat")
         self.line(holder)
