@@ -37,7 +37,7 @@ class SessionCommandTests(LockCase):
         self.line(killed)
         killed.kill()
         eventually(lambda: self.keys() == [self.name], "the expiry")
-        self.store.put(self.name, "other")
+        self.store.put(self.name, b"other")
         self.assertIn("replaced by another writer", self.exits(holder, 7))
         self.assertEqual(self.store.get(self.name).value, b"other")
 

@@ -32,11 +32,13 @@ class WatchCommandTests(LockCase):
         return self.spawn([self.cluster.executable, "watch", "--url", self.url, "--count", "1", *words])
 
     def test_the_current_keys_come_first_and_do_not_count(self) -> None:
-        self.store.put(self.name, "1")
-        self.store.put(self.name + "/b", "2")
+        self.store.put(self.name, b"1")
+        self.store.put(self.name + "/b", b"2")
         raw = self.watch(self.name, "--initial", "--heartbeat", "1m")
         single = self.watch("--key", self.name, "--initial", "-o", "json")
-        self.assertEqual([self.line(raw) for _ in range(3)], ["reset", f"put\t{self.name}\t1", f"put\t{self.name}/b\t2"])
+        self.assertEqual(
+            [self.line(raw) for _ in range(3)], ["reset", f"put\t{self.name}\t1", f"put\t{self.name}/b\t2"]
+        )
         self.assertEqual(json.loads(self.line(single)), {"event": "reset"})
         self.assertEqual(json.loads(self.line(single))["value"], "1")
         self.store.delete(self.name)
@@ -57,14 +59,14 @@ class WatchCommandTests(LockCase):
         watch = self.watch(self.name, "--exec", script)
         self.assertEqual([self.line(watch), self.line(watch)], ["reset|||", "0, 1, 2"])
         key, value = self.name + "/'\"; $(echo x)", "`echo y` *"
-        version = self.store.put(key, value)
+        version = self.store.put(key, value.encode())
         self.assertEqual([self.line(watch), self.line(watch)], [f"put\t{key}\t{value}", f"put|{key}|{version}|{value}"])
         self.exits(watch, 0)
 
     def test_a_command_may_fail_without_reading_its_input(self) -> None:
         watch = self.watch(self.name, "--exec", "echo ran; exit 3")
         self.assertEqual(self.line(watch), "ran")
-        self.store.put(self.name, "v" * 100_000)
+        self.store.put(self.name, b"v" * 100_000)
         errors = watch.communicate(timeout=120)[1]
         self.assertEqual((watch.returncode, errors.count(b"exited with status 3")), (0, 2))
 
