@@ -16,6 +16,7 @@ import Testing
         world.isLossy = true
         var away: [WatchWorld.Client] = []
         func name(_ length: Int) -> String { (0..<length).map { _ in "\(world.random.below(3))" }.joined() }
+        for prefix in ["", "", "0", "0", "1", "2"] { world.open(prefix) }
         for _ in 0..<500 {
             let partition = world.random.below(4)
             switch world.random.below(50) {

@@ -16,6 +16,8 @@ final class WatchWorld: WatchRoutes {
         var isStalled = false
         var isBehind = true
         var resets = 0
+        /// The length of each log when it connected.
+        var committed: [Int] = []
         /// The changes after `cursor`.
         var received: [ChosenChange] = []
 
@@ -82,6 +84,7 @@ final class WatchWorld: WatchRoutes {
         client.id = lastID
         client.received = []
         client.busyUntil = now
+        client.committed = logs.map(\.count)
         clients[lastID] = client
         hub.join(lastID, client.scope, from: client.cursor, now: now)
     }
@@ -153,6 +156,11 @@ final class WatchWorld: WatchRoutes {
         if client.busyUntil != nil { problems.append("\(client.id) got a delivery while it was busy") }
         client.busyUntil = now + (isLossy && random.below(8) == 0 ? random.below(1_500) : 0)
         client.isBehind = delivery.news.isBehind
+        for index in client.scope.partitions(of: logs.count) where !client.isBehind && !echoes {
+            if delivery.news.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
+                problems.append("\(client.id) is current without the changes from before it connected")
+            }
+        }
         let changes = delivery.batches.flatMap(\.changes)
         delivered += changes.count
         if !changes.allSatisfy({ client.scope.matches($0.key) }) { problems.append("\(client.id) got another key") }

@@ -16,6 +16,7 @@ import Testing
         .value(Record(key: key, version: version, value: value, expiresAt: expiresAt))
     }
 
+    @discardableResult
     private func run(_ operations: [SessionOperation], ttl: Double = 10, on fixture: Fixture) async throws
         -> [SessionResult]
     {

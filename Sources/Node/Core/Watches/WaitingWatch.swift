@@ -59,14 +59,14 @@ final class WaitingWatch {
     func fail() { completion.take()?(nil) }
 
     /// Collects new changes, and responds if it is time.
-    func update(changed: [PartitionID], retries: Bool, now: UInt64, _ look: Watches.Look) {
+    func update(changed: inout [PartitionNews], retries: Bool, now: UInt64, _ look: Watches.Look) {
         guard !isFinished else { return }
         if isNew {
             // The first partition varies, or busy ones could fill every response and starve the others.
             for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, look) }
             isNew = false
         } else {
-            for partition in changed { if let place = places[partition] { examine(place, look) } }
+            for index in changed.indices { examine(&changed[index], look) }
             if retries, !unfinished.isEmpty { for place in unfinished.sorted() { examine(place, look) } }
         }
         guard isComplete(now: now) else { return }
@@ -78,6 +78,20 @@ final class WaitingWatch {
         if now >= deadline || isFull || !lost.isEmpty || !unable.isEmpty { return true }
         if hasBeginnings, unconfirmed.isEmpty { return true }
         return !found.isEmpty && now >= askedAt + Self.gatherMilliseconds
+    }
+
+    private func examine(_ news: inout PartitionNews, _ look: Watches.Look) {
+        guard let place = places[news.partition], !isFull else { return }
+        guard unfinished.isEmpty, let version = partitions[place].version else { return examine(place, look) }
+        if news.known?.after != version {
+            news.known = (version, look(news.partition, version, [], Self.maximumChanges))
+        }
+        // The leader may still have this prefix's changes where it has dropped others.
+        guard case .told(let changes, let upTo)? = news.known?.changes, changes.count < Self.maximumChanges else {
+            return examine(place, look)
+        }
+        partitions[place].version = upTo
+        take(changes)
     }
 
     private func examine(_ place: Int, _ look: Watches.Look) {

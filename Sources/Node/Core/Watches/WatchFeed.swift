@@ -8,6 +8,7 @@ final class WatchFeed {
     /// The same where an empty response is news too.
     private static let shortWaitMilliseconds: UInt32 = 50
 
+    /// That of the watcher for which it was created.
     let id: Int
     let scope: WatchScope
     let ids = SharedWatchIDs()
@@ -23,6 +24,8 @@ final class WatchFeed {
     private var generations: [NodeID: Int] = [:]
     /// The leaders whose last response had no space for more changes.
     private var backlogged: Set<NodeID> = []
+    /// A lock's waiter leaves after one change, and a poll cannot be withdrawn from its leader.
+    private var mayEndSoon: Bool = false
 
     init(id: Int, scope: WatchScope, from cursor: WatchCursor) {
         self.id = id
@@ -59,7 +62,7 @@ final class WatchFeed {
             }
             return poll(
                 .follow(feed: id, generation: generations[node, default: 0]), node, led,
-                wait: backlogged.contains(node) ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
+                wait: backlogged.contains(node) || mayEndSoon ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
         }
     }
 
@@ -92,6 +95,7 @@ final class WatchFeed {
         if WaitingWatch.mayBeFull(response.changes) { backlogged.insert(poll.node) }
         generations[poll.node, default: 0] += 1
         due.insert(poll.node)
+        mayEndSoon = scope.isKey && !response.changes.isEmpty
         return hasCaughtUp
     }
 

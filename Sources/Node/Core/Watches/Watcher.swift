@@ -44,7 +44,8 @@ final class Watcher {
         self.feed = feed
         joinedAt = now
         partitions = scope.partitions(of: start.versions.count)
-        for index in partitions where start.versions[index] != feed.cursor.versions[index] {
+        // Only a poll that follows its arrival proves that a watcher is current, even if it has the feed's position.
+        for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
             detached[index] = .some(start.versions[index])
         }
     }
@@ -142,6 +143,7 @@ final class Watcher {
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
         var isUseful: Bool = !response.changes.isEmpty
         for (index, version) in response.reached { detached[index] = version }
+        if WaitingWatch.mayBeFull(response.changes) { return true }
         for index in poll.confirmed(by: response) {
             guard let own = response.reached[index], let shared = feed.cursor.versions[index], own >= shared else {
                 continue

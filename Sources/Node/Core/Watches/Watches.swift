@@ -39,10 +39,10 @@ struct Watches {
     mutating func tell(now: UInt64, _ look: Look) {
         guard !waiting.isEmpty else { return }
         let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds
-        let changed: [PartitionID] = news.sorted()
+        var changed: [PartitionNews] = news.sorted().map { PartitionNews(partition: $0) }
         news.removeAll(keepingCapacity: true)
         active = (isSweep || !changed.isEmpty ? waiting : active).filter { watch in
-            watch.update(changed: changed, retries: isSweep, now: now, look)
+            watch.update(changed: &changed, retries: isSweep, now: now, look)
             return watch.isGathering
         }
         guard isSweep else { return }
@@ -55,4 +55,11 @@ struct Watches {
         for watch in waiting { watch.fail() }
         self = Watches()
     }
+}
+
+/// A partition's new changes. They are read once, because its polls nearly always wait at the same position.
+struct PartitionNews {
+    let partition: PartitionID
+    /// The changes of all keys.
+    var known: (after: Version?, changes: Changes?)?
 }
