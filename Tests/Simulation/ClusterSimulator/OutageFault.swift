@@ -123,12 +123,12 @@ final class OutageFault {
 
     private func settledReport() -> StateDocument? {
         time.run(for: 2_000_000)
-        for _ in 0..<8 {
+        for attempt in 1...8 {
             let before = summary(report())
             time.run(for: 1_500_000)
-            // Requests that have failed at some nodes stay in the report for a while. `StatusOracle` checks that part.
+            // Requests that have failed at some nodes stay in the report for a while.
             if let state = report(), summary(state) == before,
-                state.health.reasonCodes?.contains(.requestsFailing) != true
+                attempt == 8 || state.health.reasonCodes?.contains(.requestsFailing) != true
             {
                 return state
             }
@@ -153,11 +153,17 @@ final class OutageFault {
         guard summary(report()) == summary(state) else { return }
         time.count(.judgedOutages)
         if reads != writes { time.count(.readOnlyPartitions) }
-        for row in state.partitions where (row.reads, row.writes) != (reads[row.partition], writes[row.partition]) {
+        let health = state.health
+        // Requests can fail at some nodes and work at others. `StatusOracle` checks that they really fail.
+        let failsSomewhere = health.reasonCodes?.contains(.requestsFailing) == true
+        func agrees(_ reported: Bool?, _ works: Bool) -> Bool { reported == works || failsSomewhere && works }
+        for row in state.partitions
+        where !agrees(row.reads, reads[row.partition]) || !agrees(row.writes, writes[row.partition]) {
             time.fail(.health, "reads work: \(reads), writes work: \(writes), but the report is \(row)")
         }
-        let health = state.health
-        if health.unavailable != UnavailableDocument(reads: reads.count { !$0 }, writes: writes.count { !$0 }) {
+        let counts = UnavailableDocument(
+            reads: state.partitions.count { $0.reads == false }, writes: state.partitions.count { $0.writes == false })
+        if health.unavailable != counts || state.partitions.count != writes.count {
             time.fail(.health, "reads work: \(reads), writes work: \(writes), but the summary is \(health)")
         }
         if health.recoveryNeeded != true, (health.verdict == .failed) != writes.contains(false) {
