@@ -165,6 +165,13 @@ final class WatchWorld: WatchRoutes {
         delivered += changes.count
         if !changes.allSatisfy({ client.scope.matches($0.key) }) { problems.append("\(client.id) got another key") }
         client.received += changes
+        for (partition, got) in Dictionary(grouping: client.received, by: { $0.key.partition(of: logs.count) }) {
+            let index = Int(partition.rawValue)
+            let rest = logs[index].dropFirst(client.cursor.versions[index].map { Int($0.sequence) } ?? .max)
+            if !rest.lazy.filter({ client.scope.matches($0.key) }).starts(with: got) {
+                problems.append("\(client.id) got a change after a gap, before the reset")
+            }
+        }
         defer { client.cursor = delivery.news.cursor }
         guard !delivery.news.isReset else {
             client.resets += 1

@@ -36,6 +36,9 @@ final class Watcher {
     private var ahead: [Int: (version: Version, since: UInt64)] = [:]
     /// Since when a reset is owed, and the position before the missing changes, beyond which no client may resume.
     private var gap: (since: UInt64, cursor: WatchCursor)?
+    /// The partitions with missing changes. Their later changes would show a state that never existed, so they are
+    /// left to the listing after the reset.
+    private var broken: Set<Int> = []
     private var wasBehind: Bool = true
 
     init(id: Int, scope: WatchScope, feed: WatchFeed, from start: WatchCursor, now: UInt64) {
@@ -74,7 +77,8 @@ final class Watcher {
     }
 
     private func enqueue(_ batch: ChangeBatch?) {
-        guard let batch else { return }
+        let whole: ChangeBatch? = broken.isEmpty ? batch : batch?.filter { !broken.contains(partition(of: $0)) }
+        guard let batch = whole else { return }
         queue.append(batch)
         queuedBytes += batch.bytes
     }
@@ -84,6 +88,7 @@ final class Watcher {
     func note(gaps: [Int], now: UInt64) {
         for index in gaps where partitions.contains(index) && detached[index] == nil {
             if gap == nil { gap = (now, cursor) }
+            broken.insert(index)
             ahead[index] = nil
         }
     }
@@ -140,6 +145,7 @@ final class Watcher {
         // After a leader change, another poll may have fetched the same changes.
         guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }
         if gap == nil, !response.gaps.isEmpty { gap = (now, cursor) }
+        broken.formUnion(response.gaps)
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
         var isUseful: Bool = !response.changes.isEmpty
         for (index, version) in response.reached { detached[index] = version }
@@ -167,7 +173,10 @@ final class Watcher {
 
     func takeDelivery(now: UInt64) -> Delivery {
         let isReset: Bool = isResetDue(now: now)
-        if isReset { gap = nil }
+        if isReset {
+            gap = nil
+            broken = []
+        }
         var news = WatchNews(isReset: isReset, cursor: gap?.cursor ?? cursor)
         news.isBehind = isBehind
         if isAttached, gap == nil { news.ids = feed.ids }
