@@ -65,6 +65,7 @@ class ScriptedTests(unittest.TestCase):
 
     def test_a_view_that_cannot_start_raises_the_cause(self):
         self.assertRaises(Refused, self.client(problem(403, "forbidden")).view().__enter__)
+        self.assertIn("Accept: text/event-stream;progress=true\r\n", self.mock.requests[0][0])
         self.assertRaises(Unavailable, self.client(HANG_UP).view(timeout=0.1).__enter__)
 
     def test_the_heartbeat_is_sent_only_on_request_and_scales_the_silence(self):

@@ -16,7 +16,8 @@ FIRST_SEED = int(os.environ.get("TEST_SEED", "0"))
 class World:
     """Each tag is a partition. The view must show a state that the partition had, and never an earlier one."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, has_late_resets):
+        self.has_late_resets = has_late_resets
         self.random, self.view = random.Random(seed), _ViewState(1 << 20)
         self.logs, self.states = {tag: [] for tag in TAGS}, {tag: [{}] for tag in TAGS}
         self.shown, self.position, self.listing = dict.fromkeys(TAGS, 0), None, None
@@ -53,7 +54,11 @@ class World:
 
     def reset(self):
         self.sent = self.ends()
-        self.wire.append(("reset", self.ends()))
+        if self.has_late_resets:
+            # A change from after the gap precedes the reset, which may never arrive. The view must still converge.
+            self.write()
+            self.send()
+        self.wire.append(("reset", dict(self.sent)))
 
     def send(self):
         tag = self.random.choice(TAGS)
@@ -94,7 +99,7 @@ class World:
         actions = [self.write, self.reconnect, self.reset, self.send, self.beat, self.receive, self.list]
         self.random.choices(actions, weights)[0]()
         assert (view.revision > revision) == (before != (view.published.entries, view.is_current)), "wrong revision"
-        for tag in TAGS if view.revision > revision else ():
+        for tag in TAGS if view.revision > revision and not self.has_late_resets else ():
             part = {key: entry for key, entry in view.published.entries.items() if tag in key}
             assert part in self.states[tag][self.shown[tag] :], "the view is torn or has gone backwards"
             self.shown[tag] = self.states[tag].index(part, self.shown[tag])
@@ -115,10 +120,11 @@ class ViewRuleTests(unittest.TestCase):
     def test_generated_histories(self):
         for seed in range(FIRST_SEED, FIRST_SEED + 150):
             with self.subTest(seed=seed):
-                world = World(seed)
+                world = World(seed, has_late_resets=seed % 3 == 0)
                 weights = [world.random.uniform(0.3, 1) * most for most in (10, 2, 0.5, 20, 8, 50, 10)]
                 for _ in range(600):
                     world.step(weights)
+                world.reconnect()
                 for _ in range(20_000):
                     if world.view.is_current and not world.wire and world.sent == world.ends():
                         break
@@ -139,6 +145,17 @@ class ViewRuleTests(unittest.TestCase):
             view.change(Change("put", str(number), b"", f"1.1.{2 * number}"))
             view.change(Change("delete", str(number), None, f"1.1.{2 * number + 1}"))
         self.assertNotIn(view.listing, (stalled, None))
+
+    def test_a_skipped_change_causes_a_listing_but_a_repeat_does_not(self):
+        put, delete = Change("put", "{x}a", b"", "1.1.2"), Change("delete", "{x}a", None, "1.1.3")
+        for skipped in ([], [Change("put", "{x}b", b"", "1.1.1")]):
+            view = loaded(1000)
+            for changes in ([put, delete], [*skipped, put, delete]):
+                view.disconnected()
+                for change in changes:
+                    view.change(change)
+            view.heartbeat(False)
+            self.assertEqual((view.is_current, view.listing is None), (not skipped, not skipped))
 
     def test_versions_may_start_again_after_a_reset(self):
         view = loaded(1000)

@@ -32,6 +32,7 @@ class _Follower(_Watcher):
             raise Invalid("max_bytes must be a positive integer")
         super().__init__(client, prefix, None, values=True, is_key=False)
         self._runtime, self._prefix, self._silence = client._router.runtime, prefix, _SILENCE_SECONDS
+        self._fields = {"Accept": "text/event-stream;progress=true"}
         self.state, self.changed = _ViewState(max_bytes), self._runtime.signal()
         self.error: StoreError | None = None
         self._delay = "the watch has not caught up"

@@ -32,6 +32,12 @@ class _Contents:
         self.size = 0
         self.deleted: dict[str, Change] = {}
         """Deletions during the listing, whose pages may still have these keys."""
+        self.disputed: set[str] = set()
+        """The keys whose last event looked like a repeat, but is not reflected in the entries."""
+
+    def reflects(self, change: Change, is_listing: bool) -> bool:
+        known = self.entries.get(change.key) or self.deleted.get(change.key)
+        return not _is_newer(change, known) or (known is None and change.kind != "put" and not is_listing)
 
 
 class _ViewState:
@@ -85,6 +91,9 @@ class _ViewState:
 
     def heartbeat(self, is_behind: bool) -> None:
         self._commit()
+        if self._draft.disputed and not is_behind and (self._has_heartbeat or self.published is self._draft):
+            # The previous stream skipped changes, and broke before it could send its reset.
+            self._start_draft()
         # Release 0.4.0 never reports that it is behind, and sends its first heartbeat before all leaders have replied.
         if self._has_heartbeat and not is_behind and self.listing is None and not self.needs_reconnect:
             self.published = self._draft
@@ -103,14 +112,17 @@ class _ViewState:
         fresh = []
         for change in self._take_transaction():
             slot, version = _slot(change.key.encode()), version_key(change.version)
+            self._draft.disputed.discard(change.key)
             if self._has_reset and version > self._streamed.get(slot, ()):
                 self._streamed[slot] = version
                 fresh.append(change)
+            elif self._has_reset and not self._draft.reflects(change, is_listing=self.listing is not None):
+                self._draft.disputed.add(change.key)
         self._merge(fresh)
         if self.listing is not None:
             self._draft.deleted |= {change.key: change for change in fresh if change.kind != "put"}
-            if len(self._draft.deleted) * _KEY_OVERHEAD > self._max_bytes:
-                self._start_draft()  # A new listing cannot have the keys that were deleted so far.
+        if (len(self._draft.deleted) + len(self._draft.disputed)) * _KEY_OVERHEAD > self._max_bytes:
+            self._start_draft()  # A new listing cannot have the keys that were deleted so far.
 
     def _merge(self, items: Iterable[Entry | Change]) -> None:
         """Applies all items or none."""

@@ -37,6 +37,7 @@ class _Watcher(ABC):
         self._client = client
         self._query = {"key" if is_key else "prefix": prefix} | ({} if values else {"values": "false"})
         self._position = self._reached = after
+        self._fields: dict[str, str] = {}
         self._has_begun = False
         self._first: Change | Reset | StoreError | None = None
         self._connection: _Connection | None = None
@@ -144,7 +145,7 @@ class _Watcher(ABC):
         router = self._client._router
         server = await router.select(None, True, attempts)
         deadline = attempts.share(False, server.leaves_time)
-        fields = {} if self._position is None else {"Last-Event-ID": self._position}
+        fields = self._fields | ({} if self._position is None else {"Last-Event-ID": self._position})
         request = _Request("GET", "/watch", query=self._query, fields=fields, is_timed=False)
         try:
             self._connection = connection = await router.pool.open(server.address, deadline)
