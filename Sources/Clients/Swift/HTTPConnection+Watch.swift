@@ -15,7 +15,7 @@ extension HTTPConnection {
         do throws(Silence) {
             answer = try await transport.events(
                 Request(.get, "/watch", query, isTimed: false).target(within: attempts.left), from: address,
-                headers: server.headers, after: position, heartbeatSeconds: heartbeat,
+                headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
                 within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)

@@ -79,13 +79,14 @@ package final class Transport: Sendable {
     /// - Parameters:
     ///   - id: that of the last event that was read, from which the server continues.
     ///   - heartbeatSeconds: as requested in `target`; 1 by default. Silence for twice that plus 8 s ends the stream.
+    ///   - progress: whether a watch's heartbeats should report that it is behind.
     ///   - limit: the timeout for the beginning.
     /// - Returns: the events, or the server's answer in their place.
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
-        heartbeatSeconds: Int? = nil, within limit: Duration
+        heartbeatSeconds: Int? = nil, progress: Bool = false, within limit: Duration
     ) async throws(Silence) -> EventAnswer {
-        var headers = headers + [("accept", "text/event-stream")]
+        var headers = headers + [("accept", progress ? "text/event-stream;progress=true" : "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = fields(headers)

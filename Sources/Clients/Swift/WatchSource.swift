@@ -6,6 +6,8 @@ package struct WatchTarget: Sendable {
     package let values: Bool
     /// `nil` for the server's default.
     package var heartbeat: Duration?
+    /// Whether heartbeats must report that the stream is behind.
+    var needsProgress = false
 }
 
 /// One message of a watch's stream.

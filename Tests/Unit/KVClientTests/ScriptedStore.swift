@@ -15,6 +15,8 @@ final class ScriptedStore: Sendable {
             case missing(Int)
             /// Nothing is answered, and the connection stays.
             case silence
+            /// The body never ends.
+            case open
         }
 
         var status = 200
@@ -58,8 +60,10 @@ final class ScriptedStore: Sendable {
                 ], body: text)
         }
 
-        static func events(_ text: String) -> Reply {
-            Reply(headers: [("content-type", "text/event-stream"), ("kv-served-by", "worker1")], body: text)
+        static func events(_ text: String, staysOpen: Bool = false) -> Reply {
+            Reply(
+                headers: [("content-type", "text/event-stream"), ("kv-served-by", "worker1")], body: text,
+                end: staysOpen ? .open : .whole)
         }
     }
 
@@ -124,6 +128,7 @@ final class ScriptedStore: Sendable {
             case .silence: return
             case .nothing: return context.close(promise: nil)
             case .missing(let count): missing = count
+            case .open: missing = 1
             case .whole: break
             }
             var headers = HTTPHeaders(reply.headers)
@@ -131,6 +136,7 @@ final class ScriptedStore: Sendable {
             let head = HTTPResponseHead(version: .http1_1, status: .init(statusCode: reply.status), headers: headers)
             context.write(wrapOutboundOut(.head(head)), promise: nil)
             context.writeAndFlush(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: reply.body)))), promise: nil)
+            if case .open = reply.end { return }
             if missing > 0 { return context.close(promise: nil) }
             context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
         }

@@ -30,6 +30,16 @@ import Testing
         #expect(state.position == (hasPositions ? "c" : nil) && state.snapshot.count == 1)
     }
 
+    @Test func `a repeated put does not revive a key, even if the server never reports being behind`() {
+        var state = loaded(["a"])
+        state.take(.change(.delete) { Change(kind: .delete, key: "a", version: Version(ballot: .zero, sequence: 1)) })
+        state.endStream()
+        _ = state.beginStream()
+        state.take(.heartbeat(position: "0", isBehind: false))
+        state.take(.change(.put) { Change(kind: .put, key: "a", version: .zero) })
+        #expect(state.snapshot["a"] == nil)
+    }
+
     @Test func `under generated faults, a view only moves forward through whole transactions`() throws {
         for seed: UInt64 in 0..<60 {
             var world = ViewWorld(seed: seed)
@@ -83,7 +93,7 @@ private struct ViewWorld {
         case 96..<99: connect()
         default: reset()
         }
-        if view.needsNewStream, Bool.random(using: &random) { connect() }
+        if view.needsNewStream, random.below(20) as Int == 0 { connect() }
         let keys = visible
         guard keys != before.keys else { return }
         try #require(view.revision != before.revision, "seed \(seed): readers were not woken")

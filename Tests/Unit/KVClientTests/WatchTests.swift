@@ -30,6 +30,20 @@ import Testing
         #expect(store.requests.map { $0.headers.first(name: "last-event-id") } == [nil, "two", "three"])
     }
 
+    @Test func `a view asks for progress, and is not loaded while its stream is behind`() async throws {
+        let store = ScriptedStore(
+            .events("id: one\nevent: reset\ndata: {}\n\n", staysOpen: true),
+            .json(#"{"keys":[],"prefixes":[],"incomplete":[]}"#),
+            .events("event: heartbeat\ndata: {\"behind\":true}\n\n"), .problem(403, "forbidden"))
+        try await store.whileListening { address in
+            let error = await #expect(throws: StoreError.self) {
+                try await StoreClient(address).withView("jobs/") { _ in _ = Issue.record("the view was loaded") }
+            }
+            #expect(error?.kind == .refused)
+        }
+        #expect(store.requests.last?.headers["accept"] == ["text/event-stream;progress=true"])
+    }
+
     @Test func `a position that nobody knows begins again`() async throws {
         let store = ScriptedStore(
             .problem(400, "bad_event_id"), .events("id: new\nevent: reset\ndata: {}\n\n"), .silence)

@@ -29,7 +29,7 @@ struct ViewFeeder: Sendable {
     private func readStream(after position: String?) async {
         do throws(StoreError) {
             var stream = try await connection.watch(
-                WatchTarget(text: prefix, isKey: false, values: true), after: position,
+                WatchTarget(text: prefix, isKey: false, values: true, needsProgress: true), after: position,
                 Attempts(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {
                 // Decoding a large value under the lock would block readers.

@@ -11,6 +11,7 @@ extension LocalConnection {
     func watch(
         _ target: WatchTarget, after position: String?, _ attempts: Attempts
     ) async throws(StoreError) -> any WatchSource {
+        _ = try target.heartbeat.map(Arguments.heartbeat)
         let after: WatchCursor?
         do { after = try WatchPositions.cursor(position) } catch { throw StoreError(error, isWrite: false) }
         let request =
@@ -23,7 +24,7 @@ extension LocalConnection {
         ) { service throws(ServiceError) in
             try await service.watch(request, as: Self.grant) { true }
         }
-        return try LocalWatch(admitted, values: target.values, on: listener)
+        return try LocalWatch(admitted, target, on: listener)
     }
 }
 
@@ -59,14 +60,14 @@ private final class LocalWatch: WatchSource {
     private var items: ArraySlice<WatchItem> = []
     private let stop: AsyncStream<Never>.Continuation
 
-    init(_ admitted: AdmittedWatch, values: Bool, on listener: LocalListener) throws(StoreError) {
+    init(_ admitted: AdmittedWatch, _ target: WatchTarget, on listener: LocalListener) throws(StoreError) {
         let (stopped, stop) = AsyncStream<Never>.makeStream()
         (reports, self.stop) = (queue.reports.makeAsyncIterator(), stop)
         let id = try listener.begin(isWrite: false, deadline: nil) { stop.finish() }
         Task { [queue] in
             await withTaskGroup(of: Void.self) { group in
                 group.addTask { for await _ in stopped {} }
-                group.addTask { await LocalWatch.deliver(admitted, values: values, to: queue) }
+                group.addTask { await LocalWatch.deliver(admitted, target, to: queue) }
                 await group.next()
                 group.cancelAll()
             }
@@ -89,16 +90,18 @@ private final class LocalWatch: WatchSource {
         return items.popFirst()
     }
 
-    private static func deliver(_ admitted: AdmittedWatch, values: Bool, to queue: WatchQueue) async {
-        var positions = WatchPositions(admitted.makeIDs(for: LocalConnection.grant))
+    private static func deliver(_ admitted: AdmittedWatch, _ target: WatchTarget, to queue: WatchQueue) async {
+        var positions = WatchPositions(
+            admitted.makeIDs(for: LocalConnection.grant), heartbeat: target.heartbeat ?? .seconds(1))
         var failure: (any Error)?
         do {
             try await admitted.run { news in
-                var items = news.changes.indices.map { item(news, $0, values: values) }
+                var items = news.changes.indices.map { item(news, $0, values: target.values) }
                 var bytes = news.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
                 if let mark = positions.mark(after: news) {
                     items.append(
-                        mark.isReset ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: false))
+                        mark.isReset
+                            ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: mark.isBehind))
                     bytes += mark.id?.utf8.count ?? 0
                 }
                 if !items.isEmpty { await queue.add(items, dataBytes: bytes) }
