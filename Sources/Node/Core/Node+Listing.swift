@@ -12,6 +12,10 @@ extension Node {
         if request.localOnly {
             return await core.listLocally(request) ?? .nothing(of: settings.partitions)
         }
+        return await listings.run(request) { await listAtLeaders(request) }
+    }
+
+    private func listAtLeaders(_ request: ListRequest) async -> ListReply {
         let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
         var todo = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
         var before: [PartitionID] = []

@@ -19,6 +19,7 @@ public final class Node: Sendable {
     let logger: Logger
     let rest = HeartbeatPause()
     let watchdog = CoreWatchdog()
+    let listings = SharedListings()
     let watchInbox: WatchInbox
     let bond: ControllerBond
     let exchange: HeartbeatExchange
