@@ -28,11 +28,11 @@ extension LocalConnection {
     }
 }
 
-/// The items between a watch's node and its reader. It holds about as much as a socket, so that a reader can pause.
+/// The items between a watch's node and its reader. It is small, because the node also queues for a paused reader.
 private final class WatchQueue: Sendable {
     typealias Report = (items: [WatchItem], bytes: Int)
 
-    private static let maximumBytes = 4 << 20
+    private static let maximumBytes = 512 << 10
 
     let reports: AsyncThrowingStream<Report, any Error>
     private let continuation: AsyncThrowingStream<Report, any Error>.Continuation
