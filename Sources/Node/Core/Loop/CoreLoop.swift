@@ -15,6 +15,9 @@ import NIOCore
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private static let workBetweenPauses: TimeAmount = .milliseconds(20)
     private static let pauseLength: TimeAmount = .microseconds(100)
+    /// A task that starts within this time had no other work before it.
+    private static let idleDelay: TimeAmount = .microseconds(10)
+    private static let idleAttempts: Int = 64
 
     private let loop: any EventLoop
     private let mailbox: Mailbox
@@ -67,12 +70,18 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.core = nil
     }
 
-    /// SwiftNIO reads its sockets only when it has no task left. Reader and worker threads can post a command during
-    /// every turn, which would keep the peers' heartbeats out for as long as they are busy.
+    /// SwiftNIO reads its sockets only when it has no task left. Watchers and other threads can post a command
+    /// during every turn, which would keep the peers' heartbeats out for as long as they are busy.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
-        // The timer starts after the queued tasks, which could otherwise outlast it.
+        resumeWhenIdle(attempts: Self.idleAttempts)
+    }
+
+    /// The timer starts after the queued tasks and those that they queue, which could otherwise outlast it.
+    private func resumeWhenIdle(attempts: Int) {
+        let queuedAt: NIODeadline = loop.now
         loop.execute { [self] in
+            if attempts > 1, loop.now - queuedAt > Self.idleDelay { return resumeWhenIdle(attempts: attempts - 1) }
             loop.scheduleTask(in: Self.pauseLength) { [self] in
                 isPaused = false
                 turn()
