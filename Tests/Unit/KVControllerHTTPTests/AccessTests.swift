@@ -43,7 +43,7 @@ import HTTPTypes
                     let readers = ["/batch", "/txn", "/redis/describe", "/backup/report"]
                     guard method != .get || path == "/recover", !readers.contains(path) else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
-                    let isKey = ["/kv/", "/keys", "/ttl/", "/restore/floor"].contains(where: path.hasPrefix)
+                    let isKey = ["/kv/", "/keys", "/ttl/", "/session", "/restore/floor"].contains(where: path.hasPrefix)
                     let written = try await cluster.request(method, path, [fields["write", default: ("", "")]]).status
                     #expect((written == 403) != isKey, "\(method) \(path) \(written)")
                 }

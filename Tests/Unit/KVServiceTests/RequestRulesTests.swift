@@ -58,7 +58,7 @@ func expectError(
         for timeout in [0, 60_001] {
             await expectError(.badParameter) { try await fixture.run(put("a"), via: entry, timeout: timeout) }
         }
-        for write in [put("a", expiresAt: .max), .increment(key("a"), by: 1, expiresAt: .max)] {
+        for write in [put("a", expiresAt: .max - 1), .increment(key("a"), by: 1, expiresAt: .max)] {
             await expectError(.badParameter) { try await fixture.run(write, via: entry) }
         }
         #expect(fixture.accesses == 0)

@@ -94,11 +94,12 @@ import Testing
     {
         let level = try #require(Self.target)
         var lines = ""
+        var tags: Set<UInt8> = []
         for seed in 1...3 as ClosedRange<UInt64> {
             var random = RandomMessages(seed: seed, level: level)
             for message in random.everyCase() {
                 let bytes = Array(try frame([message]).readableBytesView)
-                guard bytes.count < 2_000 else { continue }
+                guard tags.insert(bytes[5]).inserted || bytes.count < 2_000 else { continue }
                 let digits = bytes.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }
                 lines += "\(bytes[5]) \(digits.joined())\n"
             }
