@@ -14,7 +14,7 @@ struct Status: AsyncParsableCommand {
             the health status is ok, all nodes are up, and all partitions and the controller's state are fully \
             replicated. It is then safe to stop the next node. Use --wait 0 to check once.
 
-            --probe tests an idle cluster. It writes and reads a small and a large value through every node's \
+            --probe needs no other traffic. It writes and reads a small and a large value through every node's \
             advertised address, and exits with status 1 if any of that fails. Listings, watches and backups do not \
             show its keys. With security, it needs a write token without a prefix.
             """)

@@ -20,7 +20,8 @@ struct Watch: AsyncParsableCommand {
             "reset" and then the current keys as puts.
 
             --exec runs a shell command after each change or reset, one at a time. It gets KV_WATCH_EVENT, \
-            KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input:
+            KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input. It does not run for the keys that \
+            --initial prints, so let it read them after a reset:
 
               kv watch config/ --exec 'systemctl reload app'
             """)

@@ -164,7 +164,9 @@ export function sentence() {
   const [work, notes] = [[...repairs(away), ...otherWork()], otherReasons()];
   if (lastingly(unavailable.writes || unavailable.reads)) {
     const why = away.size ? [`${names} ${away.size === 1 ? "is" : "are"} down.`] : [];
-    return { tone: "bad", label, title: outage(unavailable, partitions.length), detail: [...why, ...work].join(" "), notes };
+    // Without a controller, a node cannot tell an outage from its own isolation.
+    const caveat = away.size && health.reason_codes?.includes("no_controller") ? "Seen from this node only: " : "";
+    return { tone: "bad", label, title: caveat + outage(unavailable, partitions.length), detail: [...why, ...work].join(" "), notes };
   }
   const corrupt = partitions.filter((p) => p.members.every((name) => p.quarantined?.includes(name))).length;
   if (corrupt) {
