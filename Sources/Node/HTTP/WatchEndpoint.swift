@@ -123,6 +123,8 @@ private struct WatchScript {
             json.boolean(isLast)
         }
         json.endObject()
-        return json.finishBytes().dropLast()  // the line end
+        var line: [UInt8] = json.finishBytes()
+        line.removeLast()  // the line end
+        return line
     }
 }

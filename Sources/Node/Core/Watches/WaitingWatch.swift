@@ -7,8 +7,9 @@ final class WaitingWatch {
     /// A response takes no further partition's changes beyond these limits.
     private static let maximumChanges: Int = 1_000
     private static let maximumBytes: Int = 1 << 20
-    /// A feed that polls again immediately gets the changes of this many milliseconds in one response.
-    private static let gatherMilliseconds: UInt64 = 5
+    /// A feed that polls again immediately gets the changes of this many milliseconds in one response. Lock
+    /// waiters watch without values, and each delay would add to a handover.
+    private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
 
     /// The positions up to which changes were examined. They also move past changes that do not match the prefix.
     private var partitions: [WatchedPartition]
@@ -77,7 +78,7 @@ final class WaitingWatch {
     private func isComplete(now: UInt64) -> Bool {
         if now >= deadline || isFull || !lost.isEmpty || !unable.isEmpty { return true }
         if hasBeginnings, unconfirmed.isEmpty { return true }
-        return !found.isEmpty && now >= askedAt + Self.gatherMilliseconds
+        return !found.isEmpty && now >= askedAt + gatherMilliseconds
     }
 
     private func examine(_ news: inout PartitionNews, _ look: Watches.Look) {
