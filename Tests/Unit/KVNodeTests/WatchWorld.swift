@@ -6,7 +6,7 @@ import Synchronization
 
 @testable import KVNode
 
-/// A hub and the real polls of three leaders over model logs, with clients that check every delivery against those logs.
+/// A hub and the real polls of three leaders over model logs, with clients that check every delivery against them.
 final class WatchWorld: WatchRoutes {
     final class Client {
         let scope: WatchScope
