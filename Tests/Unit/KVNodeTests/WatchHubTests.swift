@@ -65,6 +65,13 @@ import Testing
         #expect(counts == [6, 6])
     }
 
+    @Test func `a new stream begins with its reset`() {
+        let world = WatchWorld(seed: 0, partitions: 4)
+        let clients = (0..<20).map { _ in world.open("a") }
+        world.run(milliseconds: 400)
+        #expect(clients.allSatisfy { $0.beganWithReset == true })
+    }
+
     @Test func `a stalled watcher holds bounded memory, delays no other and loses nothing`() {
         let world = WatchWorld(seed: 0, partitions: 4)
         let (stalled, other) = (world.open("a"), world.open("a"))

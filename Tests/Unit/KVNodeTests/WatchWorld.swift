@@ -16,6 +16,7 @@ final class WatchWorld: WatchRoutes {
         var isStalled = false
         var isBehind = true
         var resets = 0
+        var beganWithReset: Bool?
         /// The length of each log when it connected.
         var committed: [Int] = []
         /// The changes after `cursor`.
@@ -155,6 +156,7 @@ final class WatchWorld: WatchRoutes {
     private func check(_ delivery: Watcher.Delivery, _ client: Client) {
         if client.busyUntil != nil { problems.append("\(client.id) got a delivery while it was busy") }
         client.busyUntil = now + (isLossy && random.below(8) == 0 ? random.below(1_500) : 0)
+        client.beganWithReset = client.beganWithReset ?? delivery.news.isReset
         client.isBehind = delivery.news.isBehind
         for index in client.scope.partitions(of: logs.count) where !client.isBehind && !echoes {
             if delivery.news.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {

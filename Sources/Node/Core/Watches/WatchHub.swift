@@ -28,6 +28,8 @@ final class WatchHub {
     private static let tickMilliseconds: UInt64 = 50
     /// The watchers' heartbeats are spread over the ticks of a second.
     private static let phases: Int = 20
+    /// A new watcher gets no heartbeat for this long, so that its stream normally begins with the reset.
+    private static let startMilliseconds: UInt64 = 500
 
     let memory = ChangeBatch.Memory()
     private let limits: Limits
@@ -166,7 +168,8 @@ final class WatchHub {
                 watchers[$0]?.hadChanges == true
             }
             for id in (early + phases[phase]).sorted() {
-                watchers[id]?.isDue = true
+                guard let watcher = watchers[id], now >= watcher.joinedAt + Self.startMilliseconds else { continue }
+                watcher.isDue = true
                 pending.append(id)
             }
         }
