@@ -134,10 +134,21 @@ final class FaultInjector {
         case .garbledRecord, .droppedRecord, .revertedRecord:
             let victim = damaged ?? host
             let keys = cluster.scenario.redis == nil ? cluster.scenario.keys : victim.drive.keys
-            guard !keys.isEmpty, victim.drive.corrupt(time.random.pick(keys), fault) else { return false }
+            guard !keys.isEmpty, corrupt(time.random.pick(keys), on: victim, fault) else { return false }
             damaged = victim
         }
         return true
+    }
+
+    /// A revert can bring a record back into a dropped replica. The node never serves or repairs it there, and wipes it
+    /// when it rejoins, so garbling it would leave corruption that no rule removes.
+    private func corrupt(_ key: Key, on victim: NodeHost, _ fault: ClusterFault) -> Bool {
+        if fault == .garbledRecord, let map = cluster.controller.map, let node = map.node(named: victim.name),
+            !map.partitions[Int(key.partition(of: map.partitions.count).rawValue)].contains(node.id)
+        {
+            return false
+        }
+        return victim.drive.corrupt(key, fault)
     }
 
     private var spareNodes: Int { cluster.hosts.count { !$0.isLost && $0 !== draining } - 3 }
