@@ -16,7 +16,7 @@ struct ResourceBudget: Sendable {
     private static let fewestStreams: Int = 128
     /// A `max_streams` up to this is not lowered to fit the machine.
     private static let literalStreams: Int = 4_096
-    /// Four times the memory of a watch with TLS, so that watches get at most a quarter of the machine.
+    /// Over four times the memory of a watch without TLS (docs/performance.md), so that other work keeps most of it.
     private static let machineBytesPerWatch: Int = 256 << 10
 
     let memory: MemoryPlan
