@@ -116,9 +116,11 @@ final class OutageFault {
         cluster.controller.call { $0.view.now - $0.view.startedAt > 4_000 ? $0.snapshot() : nil } ?? nil
     }
 
+    /// It includes the nodes, because a late heartbeat revives its sender for `fail_after_ms`.
     private func summary(_ state: StateDocument?) -> [String]? {
-        state?.partitions.map { "\($0.partition) \($0.epoch) \($0.reads!) \($0.writes!) \($0.leader ?? "")" }
-            .sorted()
+        guard let state else { return nil }
+        let rows = state.partitions.map { "\($0.partition) \($0.epoch) \($0.reads!) \($0.writes!) \($0.leader ?? "")" }
+        return (rows + state.nodes.filter { $0.state == .down }.map(\.name)).sorted()
     }
 
     private func settledReport() -> StateDocument? {
