@@ -45,6 +45,8 @@ public enum ClusterLevel {
     package static let silentRenewals = 10
     /// The first level at which a leader can keep the expiry of the value that a put replaces.
     package static let keptExpiry = 10
+    /// The first level at which a node accepts pings before a peer's greeting.
+    package static let largePings = 10
     /// The highest level that this program knows.
     public static let newest = 10
 }

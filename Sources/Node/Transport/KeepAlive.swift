@@ -6,7 +6,7 @@ internal import NIOCore
 /// connection the dialing side pings just often enough, and the accepting side hardly at all. A failed peer is still
 /// detected within `silence`, on the connection that it dialed.
 struct KeepAlive {
-    enum Action { case none, ping, idlePing, close }
+    enum Action { case none, ping, idlePing, largePings, close }
 
     struct Intervals {
         let ping: TimeAmount
@@ -19,6 +19,7 @@ struct KeepAlive {
         var idleDialerPing: TimeAmount { .nanoseconds(silence.nanoseconds / 2) }
         var idleAcceptorPing: TimeAmount { silence * 10 }
         var idleSilence: TimeAmount { silence * 20 }
+        var largePings: TimeAmount { silence * 30 }
         /// Longer than `silence`, so that a message on a dead connection always leads to a timeout.
         var dialerIdleAfter: TimeAmount { silence * 2 }
         /// Longer still, so that pings continue for as long as the dialing side expects them.
@@ -37,8 +38,15 @@ struct KeepAlive {
     private var heardAt: NIODeadline
     private var saidAt: NIODeadline
     private var usedAt: NIODeadline
+    private var paddedAt: NIODeadline
 
-    init(isDialer: Bool, now: NIODeadline) { (self.isDialer, heardAt, saidAt, usedAt) = (isDialer, now, now, now) }
+    init(isDialer: Bool, now: NIODeadline) {
+        self.isDialer = isDialer
+        heardAt = now
+        saidAt = now
+        usedAt = now
+        paddedAt = now
+    }
 
     /// - Parameters:
     ///   - mayIdle: whether all nodes understand idle pings.
@@ -56,8 +64,12 @@ struct KeepAlive {
             isIdle = mayIdle && now - usedAt >= intervals.acceptorIdleAfter
         }
         if now - heardAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
-        guard isIdle else { return now - saidAt >= intervals.ping ? .ping : .none }
-        if isDialer { return !wasIdle || isIdleRound ? .ping : .none }
-        return !wasIdle || now - saidAt >= intervals.idleAcceptorPing ? .idlePing : .none
+        if isIdle, !isDialer { return !wasIdle || now - saidAt >= intervals.idleAcceptorPing ? .idlePing : .none }
+        // A route can change under an open connection, and small messages would not show its new MTU.
+        if isDialer, mayIdle, isIdleRound, now - paddedAt >= intervals.largePings {
+            paddedAt = now
+            return .largePings
+        }
+        return (isIdle ? !wasIdle || isIdleRound : now - saidAt >= intervals.ping) ? .ping : .none
     }
 }

@@ -66,7 +66,11 @@ final class PeerConnection: ChannelInboundHandler {
             hub.malformed(self, error)
         }
         // On a slow network, a single frame can take seconds.
-        if role == .accepted, unread.readableBytes > 0 { keepAlive.hasCarriedMessages = true }
+        if role == .accepted, let kind = unread.getInteger(at: unread.readerIndex + 4, as: UInt8.self),
+            kind != PeerFrameKind.ping.rawValue
+        {
+            keepAlive.hasCarriedMessages = true
+        }
         // Nothing is left, so the memory for a large frame is released.
         if unread.readableBytes == 0 { unread = ByteBuffer() }
     }
@@ -112,6 +116,7 @@ final class PeerConnection: ChannelInboundHandler {
             hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, damaged: 0)
             if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
         case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
+        case (.ping, .accepted, false): break
         case (.hello, .accepted, false):
             hub.hello(
                 try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)

@@ -9,8 +9,8 @@ enum PeerFrameKind: UInt8 {
     case welcome = 2
     /// A refusal instead of a welcome; the connection is closed afterwards.
     case turnedAway = 3
-    /// Shows that the sender is alive, when it has nothing else to send. Since level 8, one byte of content
-    /// announces that further pings will be rare: see `KeepAlive`.
+    /// Shows that the sender is alive, when it has nothing else to send. Since level 8, content from the accepting
+    /// side announces that further pings will be rare: see `KeepAlive`. Content from the dialing side is padding.
     case ping = 4
     case messages = 5
     /// A part of a large frame of messages: see `PeerPiece`.
@@ -97,6 +97,18 @@ enum PeerNotice {
         if isIdle { buffer.writeInteger(1 as UInt8) }
         return buffer
     }
+
+    /// Pings that together exceed a jumbo frame. A path with a wrong MTU carries greetings and small pings, but stalls
+    /// at these, as it would at the first real value.
+    static let largePings: ByteBuffer = {
+        var buffer = ByteBuffer()
+        for _ in 0..<3 {
+            buffer.writeInteger(UInt32(PeerCodec.maximumGreetingLength), endianness: .little)
+            buffer.writeInteger(PeerFrameKind.ping.rawValue)
+            buffer.writeRepeatingByte(0, count: PeerCodec.maximumGreetingLength - 1)
+        }
+        return buffer
+    }()
 
     static func turnedAway(_ reason: String, allocator: ByteBufferAllocator) -> ByteBuffer {
         let text = Array(reason.utf8.prefix(maximumTextLength))

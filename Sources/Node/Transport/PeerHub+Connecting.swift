@@ -116,6 +116,7 @@ extension PeerHub {
             case .none: break
             case .ping: connection.say(PeerNotice.ping(allocator: connection.channel.allocator))
             case .idlePing: connection.say(PeerNotice.ping(isIdle: true, allocator: connection.channel.allocator))
+            case .largePings: connection.say(PeerNotice.largePings)
             case .close: timeOut(connection)
             }
         }

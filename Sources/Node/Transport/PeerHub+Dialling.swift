@@ -106,6 +106,8 @@ extension PeerHub {
             link.outbox.open()
             let hello = PeerHello(
                 identity: identity, meant: address.node, generation: generation, level: level)
+            // They precede the greeting, so that a link which cannot carry them never counts as up.
+            if level >= ClusterLevel.largePings { connection.say(PeerNotice.largePings) }
             connection.say(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
             if isWanted { failed(link, words(for: error)) }

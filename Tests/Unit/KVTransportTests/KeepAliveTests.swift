@@ -10,6 +10,7 @@ import Testing
         var mayIdle = true
         var isCut = false
         var pings = [0, 0]
+        var largePings = [0, 0]
         var closed = [false, false]
         var ticks: UInt64 = 0
 
@@ -22,8 +23,9 @@ import Testing
                         now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(PeerNetworkSettings()),
                         mayIdle: mayIdle, isIdleRound: ticks % 10 == 0)
                     closed[side] = action == .close
-                    guard action == .ping || action == .idlePing else { continue }
+                    guard action != .none, action != .close else { continue }
                     pings[side] += 1
+                    if action == .largePings { largePings[side] += 1 }
                     sides[side].hasSaid = true
                     guard !isCut else { continue }
                     sides[1 - side].hasHeard = true
@@ -46,6 +48,16 @@ import Testing
         pair.run(milliseconds: 5_000)
         pair.run(milliseconds: 60_000)
         #expect(pair.pings == (mayIdle ? [120, 6] : [300, 300]))
+        #expect(pair.closed == [false, false])
+    }
+
+    @Test(arguments: [true, false]) func `the dialing side sends large pings twice a minute`(isBusy: Bool) {
+        var pair = Pair()
+        for _ in 0..<1_200 {
+            if isBusy { pair.sendMessage() }
+            pair.run(milliseconds: 100)
+        }
+        #expect(pair.largePings == [4, 0])
         #expect(pair.closed == [false, false])
     }
 

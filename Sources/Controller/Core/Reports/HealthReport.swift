@@ -147,7 +147,8 @@ struct HealthReport {
             let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
             reasons.append(
                 "\(Wording.list(from.map(view.name))) cannot connect to \(Wording.list(addresses)). Allow peer "
-                    + "traffic to \(to.count == 1 ? "that address" : "those addresses"), or correct peer_advertise")
+                    + "traffic to \(to.count == 1 ? "that address" : "those addresses"), correct peer_advertise, or "
+                    + "check the MTU")
             lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
         }
         return reasons
