@@ -65,8 +65,8 @@ public struct MovePlanner: Sendable {
         /// Whether an alarm allows only to complete moves, not to start any.
         public var isHalted: Bool
         package var space: SpaceBudget = .unlimited
-        /// The partitions whose move has used up the space of a new member.
-        package var outOfSpace: Set<Int> = []
+        /// The new members whose space a move has used up, by partition.
+        package var outOfSpace: [Int: Set<NodeID>] = [:]
 
         public init(
             partitions: [Membership], nodes: [Node], policy: ReplicationPolicy, leaders: [Leader?],
@@ -96,7 +96,7 @@ public struct MovePlanner: Sendable {
             /// The leader has reported that a write quorum of the members holds everything, and so does every new
             /// member that is up.
             case finish
-            /// A new member was lost, and another one replaces it.
+            /// Another node replaces a new member that has failed, or a recovery drops one that lacks the space.
             case retarget
             /// The move is reversed, as all previous members are up again, or a new one has run out of space.
             case revert

@@ -102,10 +102,8 @@ struct PlannerTurn {
                 return take(partition, back, .revert)
             }
         }
-        if input.outOfSpace.contains(partition), membership.mayAbandonMove, let back = membership.moving(to: previous),
-            hasQuorum(back)
-        {
-            return take(partition, back, .revert)
+        if let full = input.outOfSpace[partition], let next = membership.withoutNewcomers(full), hasQuorum(next) {
+            return take(partition, next, next.isJoint ? .retarget : .revert)
         }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
             !isAwaited(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)

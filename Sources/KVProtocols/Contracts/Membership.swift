@@ -152,11 +152,14 @@ extension Membership {
     /// The members that the current move adds.
     package var newcomers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
 
-    /// Whether the current move may be given up for lack of space. The previous members must be a full write quorum,
-    /// and after a recovery some records have only one replica until the move ends.
-    package var mayAbandonMove: Bool {
-        guard let previous, let previousQuorum else { return false }
-        return previousQuorum != .recovery && previous.count >= previousQuorum.write
+    /// The membership that follows when these newcomers run out of space; `nil` if the move cannot do without them.
+    ///
+    /// An ordinary move is reverted. A recovery cannot be, so it continues with the other members.
+    package func withoutNewcomers(_ full: Set<NodeID>) -> Membership? {
+        guard let previous, let previousQuorum, newcomers.contains(where: full.contains) else { return nil }
+        guard previousQuorum == .recovery else { return moving(to: previous) }
+        let rest: [NodeID] = members.filter { previous.contains($0) || !full.contains($0) }
+        return rest.contains(where: previous.contains) ? moving(to: rest) : nil
     }
 
     /// The same members with explicit quorum sizes, for a cluster that reaches level 6.

@@ -74,10 +74,10 @@ extension NodeStorage {
         return MoveSpace.bytes(in: space, segment: settings.segmentBytes, volume: volume)
     }
 
-    /// Whether more records of a new replica certainly leave space for the clients' writes.
-    package var hasSpaceForMoves: Bool {
+    /// Whether records of this size for a new replica certainly leave space for the clients' writes.
+    package func admitsMove(ofBytes size: Int) -> Bool {
         guard let bytes = bytesForMoves, let space = freeSpace else { return true }
-        return bytes > moveSpace.uncertainty(in: space, staged: stagedBytes)
+        return moveSpace.admits(size, available: bytes, in: space, staged: stagedBytes)
     }
 
     private var diskReserve: UInt64 {
@@ -134,7 +134,7 @@ extension NodeStorage {
             reservedBytes: figures.bytes + figures.spareBytes + UInt64(folder.ballast.presentBytes),
             missingReserveBytes: self.backend.capabilities.durable
                 ? UInt64(figures.missingReserveBytes + folder.ballast.usedBytes) : 0,
-            bytesForMoves: bytesForMoves.map { UInt64($0) })
+            bytesForMoves: bytesForMoves.map { UInt64(moveSpace.usable(of: $0)) })
     }
 
     /// Call after a flush, which measures the free space. A burst can use up the disk reserve between two `statistics`.

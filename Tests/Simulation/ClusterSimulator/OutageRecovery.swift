@@ -20,7 +20,7 @@ struct OutageRecovery {
         guard time.violations.isEmpty, cluster.controller.call({ $0.health().verdict }) == .failed,
             kind == .cutOff || kind == .wipe || victims.allSatisfy({ $0.process == nil })
         else { return }
-        guard let plan = recover(RecoveryRequest(isRehearsal: true)), let map = cluster.controller.map else {
+        guard let plan = cluster.recover(RecoveryRequest(isRehearsal: true)), let map = cluster.controller.map else {
             return time.fail(.liveness, "there is no recovery plan")
         }
         let intact = map.nodes.filter { node in !victims.contains { $0.name == node.name } }.map(\.id)
@@ -29,12 +29,14 @@ struct OutageRecovery {
         guard plan.incomplete.isEmpty else { return time.count(.plannedLosses) }
         var request = RecoveryRequest()
         // If the recovery needed no confirmation, the nodes that are cut off would return the overwritten values.
-        if recover(request) == nil {
+        if cluster.recover(request) == nil {
             for host in victims where plan.mustBeOff.contains(host.name) && kind == .cutOff {
                 host.crash(downFor: 600_000_000)
             }
             request.stopped = plan.mustBeOff
-            guard recover(request) != nil else { return time.fail(.liveness, "the confirmed recovery was rejected") }
+            guard cluster.recover(request) != nil else {
+                return time.fail(.liveness, "the confirmed recovery was rejected")
+            }
         }
         for host in victims where plan.mustBeOff.contains(host.name) { host.drive.isAbandoned = true }
         time.count(.replacements)
@@ -45,15 +47,5 @@ struct OutageRecovery {
             cluster.clients.probe(writing: isWriting, through: hosts)
             time.run(for: 1_000_000) { cluster.clients.unanswered.isEmpty }
         }
-    }
-
-    private func recover(_ request: RecoveryRequest) -> RecoveryDocument? {
-        guard cluster.controller.call({ try $0.beginRecovery(request) }) != nil else { return nil }
-        while time.violations.isEmpty {
-            time.run(for: 50_000)
-            guard let result = cluster.controller.call({ try $0.pollRecovery() }) else { return nil }
-            if let result { return result }
-        }
-        return nil
     }
 }

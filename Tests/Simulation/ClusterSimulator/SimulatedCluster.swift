@@ -152,6 +152,17 @@ final class SimulatedCluster {
         return controller.call { try $0.setPolicy(policy) } != nil
     }
 
+    /// Runs `kv recover` to its end. `nil` if the controller rejects it.
+    func recover(_ request: RecoveryRequest) -> RecoveryDocument? {
+        guard controller.call({ try $0.beginRecovery(request) }) != nil else { return nil }
+        while time.violations.isEmpty {
+            time.run(for: 50_000)
+            guard let result = controller.call({ try $0.pollRecovery() }) else { return nil }
+            if let result { return result }
+        }
+        return nil
+    }
+
     /// Runs until the cluster has converged, and the controller has heard every process since.
     func settle() {
         require { missingResponse ?? problem(draining: nil) }

@@ -8,10 +8,10 @@ import KVProtocols
 struct SpaceEstimator {
     private struct Move {
         let epoch: UInt64
-        /// The bytes that each new member had available at the start.
-        let available: [NodeID: UInt64]
+        /// The bytes that each new member had available at its first report during the move.
+        var available: [NodeID: UInt64] = [:]
         var exhaustedAt: Int?
-        var isOutOfSpace: Bool = false
+        var outOfSpace: Set<NodeID>?
     }
 
     /// The milliseconds that a node's report can lag, or that it may take a flush to return space.
@@ -28,7 +28,7 @@ struct SpaceEstimator {
     private var raisedAt: Int = 0
 
     /// See `MovePlanner.Input.outOfSpace`.
-    var outOfSpace: Set<Int> { Set(moves.filter(\.value.isOutOfSpace).keys) }
+    var outOfSpace: [Int: Set<NodeID>] { moves.compactMapValues(\.outOfSpace) }
 
     /// Call before each plan.
     mutating func observe(_ view: ClusterView) {
@@ -38,13 +38,16 @@ struct SpaceEstimator {
             arrivals += move.available.filter { partitions[index].contains($0.key) }.map { (index, $0, $1, view.now) }
         }
         moves = moves.filter { partitions[$0.key].epoch == $0.value.epoch }
-        for index in partitions.indices where partitions[index].isJoint && moves[index] == nil {
-            var available: [NodeID: UInt64] = [:]
-            for node in partitions[index].newcomers { available[node] = view.reports[node]?.bytesForMoves }
-            moves[index] = Move(epoch: partitions[index].epoch, available: available)
+        for index in partitions.indices where partitions[index].isJoint {
+            var move: Move = moves[index] ?? Move(epoch: partitions[index].epoch)
+            // After a restart or a recovery, the controller knows the move before it has the nodes' reports.
+            for node in partitions[index].newcomers where move.available[node] == nil {
+                move.available[node] = view.reports[node]?.bytesForMoves
+            }
+            moves[index] = move
         }
         if moves.isEmpty, view.now - raisedAt >= Self.memoryMilliseconds { factors = [:] }
-        for (index, move) in moves where !move.isOutOfSpace {
+        for (index, move) in moves where move.outOfSpace == nil {
             let exhausted: [NodeID] = move.available.keys.filter {
                 view.reports[$0]?.bytesForMoves == 0 || view.reports[$0]?.isFull == true
             }
@@ -53,7 +56,9 @@ struct SpaceEstimator {
             // The planner would finish the move without a member whose disk is full.
             guard let node = exhausted.min(), view.now - since >= Self.patience || view.reports[node]?.isFull == true
             else { continue }
-            moves[index]?.isOutOfSpace = true
+            moves[index]?.outOfSpace = Set(exhausted)
+            // A recovery starts its moves without an estimate, so that was not too low.
+            guard partitions[index].previousQuorum != .recovery else { continue }
             raisedAt = view.now
             let factor: Double = factors[index] ?? 1
             let share: Double =

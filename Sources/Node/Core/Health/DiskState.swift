@@ -126,8 +126,8 @@ final class DiskState {
     func postponesMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
         switch message {
         case .copy, .copyAll:
-            guard !storage.hasSpaceForMoves, let membership = membership() else { return false }
-            return membership.mayAbandonMove && membership.newcomers.contains(cluster.me)
+            return membership()?.withoutNewcomers([cluster.me]) != nil
+                && !storage.admitsMove(ofBytes: message.storedBytes ?? 0)
         default:
             return false
         }

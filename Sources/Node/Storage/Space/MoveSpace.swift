@@ -4,6 +4,8 @@ struct MoveSpace {
     /// request for the next.
     private var stagedAtRequest: Int = 0
     private var stagedAtResult: Int = 0
+    /// The space for the largest message that did not fit.
+    private var lacking: Int = 0
 
     mutating func noteMeasurement(staged: Int) {
         stagedAtResult = stagedAtRequest
@@ -16,9 +18,20 @@ struct MoveSpace {
         return max(0, max(0, space.free + space.reusable - space.diskReserve) - margin - space.unflushed)
     }
 
+    /// - Parameter available: the result of `bytes`.
+    mutating func admits(_ size: Int, available: Int, in space: FreeSpace, staged: Int) -> Bool {
+        // The records are in the journal and in the backend for a while.
+        let needed: Int = 2 * size
+        if available <= needed { lacking = max(lacking, needed) }
+        return available > needed + uncertainty(in: space, staged: staged)
+    }
+
+    /// It is 0 while a message cannot be admitted, which makes the controller give up that move.
+    func usable(of available: Int) -> Int { max(0, available - lacking) }
+
     /// What the writes since the last measurement may have taken beyond that estimate: they need space in both the
     /// journal and the backend, and may have filled the backend's free pages.
-    func uncertainty(in space: FreeSpace, staged: Int) -> Int {
+    private func uncertainty(in space: FreeSpace, staged: Int) -> Int {
         space.unflushed + min(space.reusable, staged - stagedAtResult)
     }
 }
