@@ -22,29 +22,24 @@ extension Node {
             let followed: Range<Int> = scope.partitions(of: settings.partitions)
             position.versions[followed] = after.versions[followed]
         }
-        let id: Int = watchInbox.join(scope, from: position)
+        let id: Int = watchInbox.join(scope, from: position, shortcut: request.shortcut)
         defer { watchInbox.leave(id) }
         try await withTaskCancellationHandler {
-            while let delivery = await watchInbox.next(for: id) {
-                try await Self.report(delivery, after: position, to: tell)
-                position = delivery.news.cursor
-            }
+            while let delivery = await watchInbox.next(for: id) { try await Self.report(delivery, to: tell) }
         } onCancel: {
             watchInbox.leave(id)
         }
         try Task.checkCancellation()
     }
 
-    private static func report(
-        _ delivery: Watcher.Delivery, after position: WatchCursor, to tell: (WatchNews) async throws -> Void
-    ) async throws {
+    private static func report(_ delivery: Watcher.Delivery, to tell: (WatchNews) async throws -> Void) async throws {
         // The batches count against the node's limit until the client has taken them.
         defer { withExtendedLifetime(delivery) {} }
         var news: WatchNews = delivery.news
         var bytes: Int = 0
         for batch in delivery.batches {
             if bytes >= reportBytes {
-                var part = WatchNews(changes: Swift.exchange(&news.changes, with: []), cursor: position)
+                var part = WatchNews(changes: Swift.exchange(&news.changes, with: []), cursor: delivery.start)
                 part.isBehind = true
                 try await tell(part)
                 bytes = 0

@@ -115,7 +115,7 @@ public struct ListRequest: Hashable, Sendable {
     }
 }
 
-public struct WatchRequest: Hashable, Sendable {
+public struct WatchRequest: Sendable {
     /// Only keys that start with these bytes; empty means all.
     public var prefix: [UInt8]
     public var values: Bool
@@ -123,6 +123,8 @@ public struct WatchRequest: Hashable, Sendable {
     public var after: WatchCursor?
     /// The only key to report, which equals `prefix`.
     public private(set) var key: Key?
+    /// May take reports in place of the listener.
+    package var shortcut: WatchShortcut?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
         self.init(prefix: key.bytes, values: values, after: after)

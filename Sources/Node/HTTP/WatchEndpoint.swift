@@ -31,12 +31,19 @@ struct WatchEndpoint {
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
-        return EventStreams.response { [lease = request.lease, grant = request.grant] writer in
-            var script = WatchScript(
-                values: watch.values, reportsProgress: reportsProgress,
-                positions: WatchPositions(admitted.makeIDs(for: grant), heartbeat: heartbeat))
+        let script = WatchScript(
+            values: watch.values, reportsProgress: reportsProgress,
+            positions: WatchPositions(admitted.makeIDs(for: request.grant), heartbeat: heartbeat))
+        let shortcut: WatchShortcut? = request.streamOutlet.map { outlet in
+            WatchShortcut(on: outlet.loop) { news in
+                guard outlet.isReady else { return false }
+                if let text = script.text(of: news) { outlet.write(text) }
+                return true
+            }
+        }
+        return EventStreams.response { [lease = request.lease] writer in
             do {
-                try await admitted.run { news in
+                try await admitted.run(shortcut: shortcut) { news in
                     let bytes = news.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= LargeWork.minimumBytes { try await Self.reserve(bytes, in: lease) }
                     let text = await LargeWork.run(bytes: bytes) { script.text(of: news) }
@@ -72,59 +79,5 @@ struct WatchEndpoint {
             throw .badRequest("bad_parameter", "key cannot be combined with prefix; remove one of them")
         }
         return WatchRequest(key: try KeyPath.key(key), values: values, after: after)
-    }
-}
-
-/// Writes one stream: the changes, and now and then the position.
-private struct WatchScript {
-    let values: Bool
-    let reportsProgress: Bool
-    var positions: WatchPositions
-
-    /// The events to write; `nil` when there are none yet.
-    mutating func text(of news: WatchNews) -> ByteBuffer? {
-        var text = ByteBuffer()
-        for (index, change) in news.changes.enumerated() {
-            text.writeEvent(
-                WatchScript.name(of: change.record), data: data(of: change, isLast: news.endsTransaction(at: index)))
-        }
-        if let mark = positions.mark(after: news) { write(mark, to: &text) }
-        return text.readableBytes > 0 ? text : nil
-    }
-
-    /// The final position, so that the client resumes without repeated events.
-    mutating func ending() -> ByteBuffer? {
-        guard let mark = positions.lastMark() else { return nil }
-        var text = ByteBuffer()
-        write(mark, to: &text)
-        return text
-    }
-
-    private func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
-        let data: String = reportsProgress && mark.isBehind ? #"{"behind":true}"# : "{}"
-        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array(data.utf8))
-    }
-
-    private static func name(of record: Record) -> String {
-        guard record.isTombstone else { return "put" }
-        return record.expiresAt == 0 ? "delete" : "expire"
-    }
-
-    private func data(of change: ChosenChange, isLast: Bool) -> [UInt8] {
-        var json = JSONWriter(capacity: change.key.bytes.count + (change.record.value?.count ?? 0) + 96)
-        json.beginObject()
-        json.name("key")
-        json.string(utf8: change.key.bytes)
-        json.record(change.record, withValue: values)
-        if let transaction = change.transaction {
-            json.name("transaction")
-            json.string(transaction.description)
-            json.name("last")
-            json.boolean(isLast)
-        }
-        json.endObject()
-        var line: [UInt8] = json.finishBytes()
-        line.removeLast()  // the line end
-        return line
     }
 }

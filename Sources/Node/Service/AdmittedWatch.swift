@@ -15,8 +15,11 @@ package struct AdmittedWatch: Sendable {
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.
-    package func run(deliver: (WatchNews) async throws -> Void) async throws {
+    package func run(shortcut: WatchShortcut? = nil, deliver: (WatchNews) async throws -> Void) async throws {
         defer { withExtendedLifetime(place) {} }
+        var request: WatchRequest = request
+        request.shortcut = shortcut
+        if let take = shortcut?.take { request.shortcut?.take = { [mayContinue] in mayContinue() && take($0) } }
         do {
             try await node.watch(request) { news in
                 guard mayContinue(), !Task.isCancelled else { throw End() }

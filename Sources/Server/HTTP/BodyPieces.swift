@@ -11,7 +11,9 @@ enum BodyPieces {
 
     /// The piece in the chunked transfer coding. An empty one ends the body.
     static func chunk(_ piece: ByteBuffer) -> ByteBuffer {
-        var chunk = ByteBuffer(string: String(piece.readableBytes, radix: 16) + "\r\n")
+        var chunk = ByteBufferAllocator().buffer(capacity: piece.readableBytes + 12)
+        chunk.writeString(String(piece.readableBytes, radix: 16))
+        chunk.writeStaticString("\r\n")
         chunk.writeImmutableBuffer(piece)
         chunk.writeStaticString("\r\n")
         return chunk

@@ -309,6 +309,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if ends { close(context: context, mode: .all, promise: nil) }
     }
 
+    var takesChunks: Bool { !isOldClient && !isEnding && context?.channel.isWritable == true }
+
+    /// Continues a chunked body whose head has been written.
+    func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
+
     /// Like `send`, in `BodyPieces`. The document's lease pays for the body.
     /// - Parameter completion: called after the last piece, unless the connection closes first.
     func sendInPieces(_ document: Document, requestID: String, ends: Bool, completion: @escaping () -> Void) {

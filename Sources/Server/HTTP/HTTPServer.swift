@@ -106,7 +106,7 @@ package struct HTTPServer: Service {
         let started = NIODeadline.now()
         let given = raw.head.headerFields[.requestID]
         let id = given.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? common.requestIDs.make()
-        var request = RequestContext(raw, id: id, on: channel.eventLoop, common: common)
+        var request = RequestContext(raw, id: id, over: channel, common: common)
         let (route, label) = routes.find(request.path)
         var response = await respond(&request, route, channel)
         common.complete(&response.headers, requestID: id)

@@ -17,8 +17,10 @@ package struct RequestContext {
     /// The client's `X-Request-Id`, or a generated one.
     package let id: String
     package let body: BodyReader
+    private let channel: any Channel
     /// The connection's event loop.
-    package let loop: any EventLoop
+    package var loop: any EventLoop { channel.eventLoop }
+    package var streamOutlet: StreamOutlet? { StreamOutlet(channel) }
     /// The memory reserved for the response.
     package private(set) var lease: MemoryLease
     /// The metrics of this server's answers.
@@ -38,8 +40,8 @@ package struct RequestContext {
     /// Whether the connection closes after the response.
     var endsConnection = false
 
-    init(_ request: Request, id: String, on loop: any EventLoop, common: ServerCommons) {
-        self.loop = loop
+    init(_ request: Request, id: String, over channel: any Channel, common: ServerCommons) {
+        self.channel = channel
         method = request.head.method
         headers = request.head.headerFields
         host = request.head.authority

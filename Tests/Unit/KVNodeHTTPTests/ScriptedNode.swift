@@ -33,6 +33,9 @@ final class ScriptedNode: NodeService {
         /// Where pages without an entry end, one after the other.
         var emptyPagesUpTo: [Key] = []
         var watches: [WatchRequest] = []
+        /// The indices in `news` that are offered to the watch's shortcut, and how many it has taken.
+        var offered: Set<Int> = []
+        var taken = 0
         /// What a watch tells before it ends.
         var news: [WatchNews] = []
         var isHolding = false
@@ -101,11 +104,17 @@ final class ScriptedNode: NodeService {
     }
 
     func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
-        let news = script.withLock { script in
+        let (news, offered) = script.withLock { script in
             script.watches.append(request)
-            return script.news
+            return (script.news, script.offered)
         }
-        for piece in news { try await tell(piece) }
+        for (index, piece) in news.enumerated() {
+            if offered.contains(index), request.shortcut?.take(piece) == true {
+                script.withLock { $0.taken += 1 }
+            } else {
+                try await tell(piece)
+            }
+        }
     }
 
     func replicas(of key: Key) async -> ReplicasReply {

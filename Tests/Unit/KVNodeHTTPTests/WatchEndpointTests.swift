@@ -49,12 +49,33 @@ import Testing
 
 
                     """) && !answer.body.contains("\n\n\n"), "\(answer.body)")
-            let request = node.script.withLock { $0.watches.last }
-            #expect(request == WatchRequest(prefix: Array("a/".utf8), values: true, after: nil))
-
             _ = try await http("GET", "/watch?values=false", ["Last-Event-ID": id])
-            #expect(
-                node.script.withLock { $0.watches.last } == WatchRequest(prefix: [], values: false, after: first))
+            let requests = node.script.withLock { $0.watches }
+            #expect(requests.map(\.prefix) == [Array("a/".utf8), []] && requests.map(\.key) == [nil, nil])
+            #expect(requests.map(\.values) == [true, false] && requests.map(\.after) == [nil, first])
+        }
+    }
+
+    @Test(arguments: ["1.1", "1.0"]) func `the shortcut sends the same bytes as the stream's task`(version: String)
+        async throws
+    {
+        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
+            let cursor = try Self.cursor(1)
+            let changes = (1...6).map { Self.change("key\($0)", String(repeating: "v", count: 50 * $0)) }
+            let request = "GET /watch HTTP/\(version)\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+            var bodies: [[Substring]] = []
+            for offered: Set<Int> in [[], [0, 2, 3, 6]] {
+                node.script.withLock { script in
+                    script.news = [WatchNews(isReset: true, cursor: cursor)]
+                    script.news += changes.map { WatchNews(changes: [$0], cursor: cursor) }
+                    script.offered = offered
+                }
+                let text = String(decoding: try await http.sendRaw(Array(request.utf8)), as: UTF8.self)
+                bodies.append(Array(text.split(separator: "\r\n\r\n").dropFirst()))
+            }
+            #expect(bodies[0] == bodies[1] && bodies[0].joined().contains("key6"))
+            // HTTP/1.0 has no chunks.
+            #expect(node.script.withLock { $0.taken } == (version == "1.1" ? 4 : 0))
         }
     }
 

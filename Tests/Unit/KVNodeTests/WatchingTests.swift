@@ -2,6 +2,8 @@ import KVProtocols
 import KVReplication
 import KVSystem
 import KVTestSupport
+import NIOCore
+import NIOPosix
 import Synchronization
 import Testing
 
@@ -18,6 +20,7 @@ import Testing
         }
 
         let heard = Mutex(Heard())
+        let offers = Atomic(0)
 
         func take(_ news: WatchNews) {
             heard.withLock { heard in
@@ -39,12 +42,20 @@ import Testing
         }
     }
 
-    private func listen(_ node: Node, prefix: String = "", after: WatchCursor? = nil) -> (
+    private func listen(_ node: Node, prefix: String = "", after: WatchCursor? = nil, loop: (any EventLoop)? = nil) -> (
         Listener, Task<Void, any Error>
     ) {
         let listener = Listener()
-        let request = WatchRequest(prefix: Array(prefix.utf8), values: true, after: after)
-        return (listener, Task { try await node.watch(request) { listener.take($0) } })
+        var request = WatchRequest(prefix: Array(prefix.utf8), values: true, after: after)
+        request.shortcut = loop.map { loop in
+            WatchShortcut(on: loop) { news in
+                #expect(loop.inEventLoop)
+                guard listener.offers.add(1, ordering: .relaxed).newValue % 3 != 0 else { return false }
+                listener.take(news)
+                return true
+            }
+        }
+        return (listener, Task { [request] in try await node.watch(request) { listener.take($0) } })
     }
 
     private func put(_ node: Node, _ key: String, _ value: String?) async throws {
@@ -62,7 +73,8 @@ import Testing
         let members = try await cluster.startSettled()
         try await put(members[0].node, "watched/before", "old")
         let (all, watching) = listen(members[1].node)
-        let (some, watchingSome) = listen(members[2].node, prefix: "watched/")
+        let (some, watchingSome) = listen(
+            members[2].node, prefix: "watched/", loop: MultiThreadedEventLoopGroup.singleton.next())
         try await eventually("both may begin") { all.resets == 1 && some.resets == 1 }
         for round in 0..<5 {
             for index in 0..<20 {
@@ -81,6 +93,7 @@ import Testing
         #expect(all.values == expected)
         #expect(some.values == expected.filter { $0.key.hasPrefix("watched/") })
         #expect(all.resets == 1 && some.resets == 1)
+        try await eventually("the shortcut has declined a report") { some.offers.load(ordering: .relaxed) >= 3 }
         watching.cancel()
         watchingSome.cancel()
         try await cluster.end(members)

@@ -41,7 +41,11 @@ final class WatchDriver: WatchRoutes {
         }
         let work: WatchHub.Work = hub.turn(replies, now: context.now, routes: self)
         for (id, delivery) in work.deliveries {
-            if let delivery { inbox.deliver(delivery, to: id) } else { inbox.leave(id) }
+            guard let delivery else {
+                inbox.leave(id)
+                continue
+            }
+            if inbox.deliver(delivery, to: id) { hub.wait(id, now: context.now) }
         }
         for poll in work.polls {
             requests.ask(poll.node, poll.request, deadline: context.now + Self.timeoutMilliseconds) { [inbox] in

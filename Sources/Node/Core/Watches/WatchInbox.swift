@@ -1,5 +1,6 @@
 import KVSystem
 import KVTransport
+import NIOCore
 import Synchronization
 
 /// Connects the tasks of watchers to the core. It is separate from the core's mailbox, so that a watch can end while
@@ -14,10 +15,15 @@ final class WatchInbox: Sendable {
 
     private typealias Waiter = CheckedContinuation<Watcher.Delivery?, Never>
 
+    private struct Watch {
+        let shortcut: WatchShortcut?
+        /// Its task, while that waits for a delivery.
+        var waiter: Waiter?
+    }
+
     private struct State {
         var events: [Event] = []
-        /// The open watches, with the tasks that wait for a delivery.
-        var open: [Int: Waiter?] = [:]
+        var open: [Int: Watch] = [:]
         var lastID: Int = 0
         var isClosed: Bool = false
     }
@@ -30,11 +36,11 @@ final class WatchInbox: Sendable {
 
     // MARK: Watchers
 
-    func join(_ scope: WatchScope, from start: WatchCursor) -> Int {
+    func join(_ scope: WatchScope, from start: WatchCursor, shortcut: WatchShortcut? = nil) -> Int {
         state.locked { state in
             state.lastID += 1
             if !state.isClosed {
-                state.open[state.lastID] = .some(nil)
+                state.open[state.lastID] = Watch(shortcut: shortcut)
                 state.events.append(.join(state.lastID, scope, start))
             }
             return state.lastID
@@ -46,7 +52,7 @@ final class WatchInbox: Sendable {
         await withCheckedContinuation { waiter in
             let isOpen: Bool = state.locked { state in
                 guard let index = state.open.index(forKey: id) else { return false }
-                state.open.values[index] = waiter
+                state.open.values[index].waiter = waiter
                 state.events.append(.wait(id))
                 return true
             }
@@ -56,9 +62,9 @@ final class WatchInbox: Sendable {
 
     /// Ends a watch. Repeating it is harmless.
     func leave(_ id: Int) {
-        guard let waiter = state.locked({ $0.open.removeValue(forKey: id) }) else { return }
+        guard let watch = state.locked({ $0.open.removeValue(forKey: id) }) else { return }
         post(.leave(id))
-        waiter?.resume(returning: nil)
+        watch.waiter?.resume(returning: nil)
     }
 
     /// Ends the watches that are open now.
@@ -80,8 +86,17 @@ final class WatchInbox: Sendable {
         return state.locked { exchange(&$0.events, with: []) }
     }
 
-    func deliver(_ delivery: Watcher.Delivery, to id: Int) {
-        state.locked { $0.open[id]?.take() }?.resume(returning: delivery)
+    /// Returns whether the watch is ready for its next delivery already. Otherwise a `wait` event follows when it is.
+    func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
+        if delivery.bytes <= WatchShortcut.maximumBytes, let shortcut = state.locked({ $0.open[id]?.shortcut }) {
+            guard shortcut.loop.inEventLoop else {
+                shortcut.loop.execute { if self.deliver(delivery, to: id) { self.post(.wait(id)) } }
+                return false
+            }
+            if shortcut.take(delivery.report) { return true }
+        }
+        state.locked { $0.open[id]?.waiter.take() }?.resume(returning: delivery)
+        return false
     }
 
     /// Ends all current and future watches.

@@ -11,8 +11,18 @@ final class Watcher {
     /// Everything since the previous delivery.
     struct Delivery: Sendable {
         let batches: [ChangeBatch]
+        let bytes: Int
+        /// The position before the batches.
+        let start: WatchCursor
         /// The state after the batches.
         let news: WatchNews
+
+        /// All of it as one report.
+        var report: WatchNews {
+            var report: WatchNews = news
+            report.changes = batches.count == 1 ? batches[0].changes : batches.flatMap(\.changes)
+            return report
+        }
     }
 
     /// A reset waits this long for the remaining partitions, so that the client usually lists the keys only once.
@@ -40,12 +50,14 @@ final class Watcher {
     /// left to the listing after the reset.
     private var broken: Set<Int> = []
     private var wasBehind: Bool = true
+    private var delivered: WatchCursor
 
     init(id: Int, scope: WatchScope, feed: WatchFeed, from start: WatchCursor, now: UInt64) {
         self.id = id
         self.scope = scope
         self.feed = feed
         joinedAt = now
+        delivered = start
         partitions = scope.partitions(of: start.versions.count)
         // Only a poll that follows its arrival proves that a watcher is current, even if it has the feed's position.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
@@ -184,7 +196,8 @@ final class Watcher {
         hadChanges = !queue.isEmpty
         isDue = false
         isWaiting = false
-        queuedBytes = 0
-        return Delivery(batches: exchange(&queue, with: []), news: news)
+        return Delivery(
+            batches: exchange(&queue, with: []), bytes: exchange(&queuedBytes, with: 0),
+            start: exchange(&delivered, with: news.cursor), news: news)
     }
 }

@@ -1,0 +1,23 @@
+package import NIOCore
+
+/// Writes to a connection's open event stream without its task, and past the handlers that only pass a body on.
+package struct StreamOutlet: Sendable {
+    private let connection: NIOLoopBound<ConnectionGuard>
+
+    /// `nil` if the connection has closed, or if this is not its event loop.
+    init?(_ channel: any Channel) {
+        guard channel.eventLoop.inEventLoop,
+            let handler = try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self)
+        else { return nil }
+        connection = NIOLoopBound(handler, eventLoop: channel.eventLoop)
+    }
+
+    /// The only thread on which it can be used.
+    package var loop: any EventLoop { connection.eventLoop }
+
+    /// Whether `write` may be called. It is `false` while the client lags, so that the stream's task waits for it.
+    package var isReady: Bool { connection.value.takesChunks }
+
+    /// - Parameter text: not empty, and at most `MemoryBudget.exemptBytes`.
+    package func write(_ text: ByteBuffer) { connection.value.send(chunk: text) }
+}
