@@ -86,7 +86,7 @@ struct Status: AsyncParsableCommand {
                     + older.joined(separator: ", "))
         }
         let map: MapDocument = try await client.document("/map", as: MapDocument.self)
-        return await ClusterProbe(map: map, target: target, server: try await client.server()).run()
+        return try await ClusterProbe(map: map, target: target, server: try await client.server()).run()
     }
 
     private func print(_ health: HealthDocument, _ nodes: NodesDocument) {

@@ -16,17 +16,20 @@ struct ClusterProbe: Sendable {
     /// Provides the scheme and the credentials.
     let server: Endpoint
 
-    func run() async -> ProbeReport {
-        await withTaskGroup(of: ProbeReport.Row.self) { group in
+    /// - Throws: if the token may not write, which says nothing about the nodes.
+    func run() async throws -> ProbeReport {
+        try await withThrowingTaskGroup(of: ProbeReport.Row.self) { group in
             for node in map.nodes {
-                for bytes in [Self.smallBytes, Self.largeBytes] { group.addTask { await probe(node, bytes: bytes) } }
+                for bytes in [Self.smallBytes, Self.largeBytes] {
+                    group.addTask { try await probe(node, bytes: bytes) }
+                }
             }
-            let rows: [ProbeReport.Row] = await group.reduce(into: []) { $0.append($1) }
+            let rows: [ProbeReport.Row] = try await group.reduce(into: []) { $0.append($1) }
             return ProbeReport(rows: rows.sorted { ($0.node, $0.bytes) < ($1.node, $1.bytes) })
         }
     }
 
-    private func probe(_ node: MapDocument.Node, bytes: Int) async -> ProbeReport.Row {
+    private func probe(_ node: MapDocument.Node, bytes: Int) async throws -> ProbeReport.Row {
         var endpoint: Endpoint = server.sibling(
             at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)"
         ).limited(to: target.clientTimeout)
@@ -46,7 +49,10 @@ struct ClusterProbe: Sendable {
         } catch {
             // The cluster's limit on values is lower, which is not a fault.
             if ["value_too_large", "body_too_large"].contains(error.problemCode), bytes > 1 {
-                return await probe(node, bytes: bytes / 2)
+                return try await probe(node, bytes: bytes / 2)
+            }
+            if error.problemCode == "forbidden" {
+                throw CommandFailure(error.code, "cannot probe with this token; use one that may write every key")
             }
             row.write.error = error.message
         }

@@ -1,6 +1,7 @@
 """Permissions on a node's client port, on the active controller, and through a node that forwards to it."""
 
 from case import Case
+from harness.configuration import CONTROLLER
 from harness.embedded import EmbeddedCluster
 from harness.http import request
 
@@ -50,3 +51,12 @@ class Permissions(Case):
                         status = request(address, *call.split(), {"Authorization": f"Bearer {token}"})[0]
                         self.assertIn(status, (200, 204, 503, 504) if name in allowed.split() else (403,))
         self.assertIn(b"to the controller", request(cluster.http["worker1"], "GET", "/tokens")[2])
+
+    def test_a_probe_blames_a_token_that_may_not_write_and_not_the_nodes(self):
+        cluster = self.start(nodes=1, secure=True)
+        self.environment["KV_URL"] = self.url(cluster.http[CONTROLLER])
+        self.kv("status", "--probe")
+        reader = self.kv("security", "add", "reader", "--rights", "read")
+        self.await_token(reader, True)
+        self.use(reader)
+        self.assertNotIn("failed", self.kv("status", "--probe", fails="use one that may write every key"))
