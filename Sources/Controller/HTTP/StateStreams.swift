@@ -138,7 +138,7 @@ final class StateStreams: Sendable {
             try await writer.write(ByteBuffer(string: ": events of the cluster\n\n"))
             while !streams.isOver {
                 last = try await position(last)
-                let events = last == nil ? [] : await service.events(after: last, limit: 1_000).events
+                let events = last == nil ? [] : try await events(after: last, limit: 1_000) ?? []
                 for event in events {
                     try await writer.write(
                         StateStreams.message(

@@ -3,11 +3,13 @@
 import concurrent.futures
 import contextlib
 import http.client
+import http.server
 import json
 import pathlib
 import struct
 import sys
 import tempfile
+import threading
 import unittest
 
 from harness import processes, resp
@@ -123,6 +125,20 @@ class Disks(Case):
         )
         self.assertEqual(self.put(cluster.http[CONTROLLER], "key"), 200)
 
+    def test_events_that_are_followed_from_a_blocked_controller_do_not_start_with_old_ones(self):
+        cluster = self.start(self.make(separate=True))
+        address, last = cluster.http[CONTROLLER], cluster.ask("/events")["events"][-1]["id"]
+        self.delay_syncs(CONTROLLER, 8000)
+        cluster.servers["worker3"].kill()
+        self.await_health(address, lambda health: "controller_storage_failed" in health["reason_codes"])
+        stream = self.enterContext(contextlib.closing(http.client.HTTPConnection(*address, timeout=120)))
+        stream.request("GET", "/events", headers={"Accept": "text/event-stream"})
+        lines = iter(stream.getresponse().readline, b"")
+        self.delay_syncs(CONTROLLER, 0)
+        self.await_health(address, lambda health: "controller_storage_failed" not in health["reason_codes"])
+        cluster.servers["worker2"].kill()
+        self.assertGreater(next(int(line[3:]) for line in lines if line.startswith(b"id:")), last)
+
     def test_the_nodes_speak_for_a_controller_that_is_paused(self):
         cluster = self.make(separate=True)
         cluster.edit(lambda content: [node.pop("control_listen") for node in content["nodes"]])
@@ -140,18 +156,35 @@ class Links(Case):
             self.skipTest("cutting links needs root")
         return net, self.start(self.make(net=net, allow_insecure_network=True))
 
+    def drop_large_packets(self, net, receiver, sender, change="-I"):
+        large = ["-m", "length", "--length", "1200:65535"]
+        net.inside(receiver, "iptables", "-w", change, "INPUT", "-s", net.addresses[sender], *large, "-j", "DROP")
+
     def test_a_link_that_drops_large_packets_is_named_and_is_no_margin(self):
         net, cluster = self.start_apart()
         active = cluster.await_active()
         one, other = (name for name in cluster.nodes if name != active)
-        large = ["-m", "length", "--length", "1200:65535"]
-        net.inside(one, "iptables", "-w", "-I", "INPUT", "-s", net.addresses[other], *large, "-j", "DROP")
+        self.drop_large_packets(net, one, other)
         health = self.await_health(
             cluster.control[active],
-            lambda health: any("keeps losing" in text and one in text and other in text for text in health["reasons"]),
+            lambda health: any("MTU" in text and one in text and other in text for text in health["reasons"]),
             lambda: [self.put(cluster.http[active], key, value=bytes(4000)) for key in range(8)],
         )
         self.assertEqual((health["verdict"], health["redundancy"]["node_failures"]), ("degraded", 0))
+
+    def test_an_idle_node_that_receives_no_large_packets_is_not_ready_until_that_is_fixed(self):
+        net, cluster = self.start_apart()
+        active = cluster.await_active()
+        cut, third = (name for name in cluster.nodes if name != active)
+        for peer in (active, third):
+            self.drop_large_packets(net, cut, peer)
+        eventually(lambda: request(cluster.http[cut], "GET", "/readyz")[0] == 503, lambda: f"{cut} is still ready")
+        self.assertEqual([request(cluster.http[name], "GET", "/readyz")[0] for name in (active, third)], [200, 200])
+        self.assertEqual({self.put(cluster.http[active], key, value=bytes(4000)) for key in range(8)}, {200})
+        for peer in (active, third):
+            self.drop_large_packets(net, cut, peer, "-D")
+        cluster.await_healthy()
+        self.assertEqual(self.put(cluster.http[cut], "key", value=bytes(4000)), 200)
 
     def test_a_node_that_is_cut_off_from_the_controller_uses_its_peer_or_admits_a_partial_view(self):
         net, cluster = self.start_apart()
@@ -219,6 +252,34 @@ class Probe(Case):
         self.assertEqual([self.put(address, "key"), self.put(address, "key"), self.probe()[0]], [200, 200, 0])
         events = (line[6:].strip() for line in watch({"Last-Event-ID": position}) if line.startswith(b"event:"))
         self.assertEqual([next(events), next(events)], [b"put", b"put"])
+
+    def test_it_reports_a_value_that_it_cannot_delete(self):
+        cluster = self.make()
+
+        class ProxyWithoutDelete(http.server.BaseHTTPRequestHandler):
+            def forward(self):
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                fields = {name: self.headers[name] for name in ("Accept", "Content-Type") if name in self.headers}
+                status, _, body = request(cluster.http["worker2"], self.command, self.path, fields, body or None)
+                self.send_response_only(status)
+                self.send_header("KV-Served-By", "worker2")
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+            do_GET = do_PUT = forward
+
+            def log_message(self, *_):
+                pass
+
+        proxy = self.enterContext(http.server.ThreadingHTTPServer(free_address(), ProxyWithoutDelete))
+        threading.Thread(target=proxy.serve_forever).start()
+        self.addCleanup(proxy.shutdown)
+        cluster.edit(lambda content: content["nodes"][1].update(public_url=f"http://{host_port(proxy.server_address)}"))
+        done = self.start(cluster).kv("status", "--probe")
+        self.assertEqual((done.returncode, done.stderr.strip()), (1, "kv: the probe failed through worker2"))
+        self.assertIn("worker2: cannot delete the value", done.stdout)
+        self.assertEqual(cluster.kv("count").stdout, "0\n")
 
     def test_it_keeps_to_the_value_limit_and_names_the_node_that_fails(self):
         cluster = self.make()
