@@ -70,14 +70,20 @@ struct KeyRequest {
         ttl = query.bytes("ttl")
         expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
-            throw .badRequest("bad_parameter", "expires_at cannot be combined with ttl or with a JSON body")
+            throw .badRequest(
+                "bad_parameter", "expires_at cannot be combined with ttl or with a JSON body" + KeyRequest.rawBodyHint)
         }
         keepsExpiry = try query.boolean("keep_ttl") ?? false
         if keepsExpiry, ttl != nil || expiresAt != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest(
-                "bad_parameter", "the keep_ttl parameter cannot be combined with ttl, expires_at or a JSON body")
+                "bad_parameter",
+                "the keep_ttl parameter cannot be combined with ttl, expires_at or a JSON body" + KeyRequest.rawBodyHint
+            )
         }
     }
+
+    /// `curl -d` sends a form's content type, which counts as JSON.
+    private static let rawBodyHint: String = "; send a raw value with Content-Type: application/octet-stream"
 
     /// The timeout if the query has no other parameter, as in most requests of the client libraries.
     static func plainTimeout(in query: Substring?) -> Int? {

@@ -135,7 +135,7 @@ struct Nodes: AsyncParsableCommand {
 extension HealthDocument {
     /// What is missing before another node may be stopped; `nil` when nothing is.
     fileprivate var lack: String? {
-        if verdict != "ok" { return "the cluster is \(verdict): \(reasons.joined(separator: "; "))" }
+        if verdict != "ok" { return "the cluster is \(verdict): \(Output.clauses(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {
             return
@@ -156,9 +156,12 @@ extension NodeDocument {
         return "\(backendName) (\(backend))"
     }
 
+    /// The last report of a node that is down would suggest that the cluster can still use that data. A controller that
+    /// has just started counts a node as up before its first report, when zeros would look like lost data.
+    fileprivate var hasCurrentFigures: Bool { state != .down && (state != .up || lastHeartbeatMsAgo != nil) }
+
     fileprivate func text(ofSize bytes: UInt64?) -> String {
-        // The last report of a node that is down would suggest that the cluster can still use that data.
-        guard let bytes, state != .down else { return "-" }
+        guard let bytes, hasCurrentFigures else { return "-" }
         return bytes < 1_024 ? "\(bytes) B" : BenchFormat.bytes(Double(min(bytes, 1 << 62)))
     }
 }
@@ -170,11 +173,10 @@ extension NodesDocument {
             "reason")
         for node in nodes {
             let isDrained = node.state == .draining && node.replicas == 0
-            let isDown: Bool = node.state == .down
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                isDown ? "-" : BenchFormat.thousands(Int64(clamping: node.keys)), node.text(ofSize: node.bytesOnDisk),
-                node.text(ofSize: node.bytesReserved),
+                node.hasCurrentFigures ? BenchFormat.thousands(Int64(clamping: node.keys)) : "-",
+                node.text(ofSize: node.bytesOnDisk), node.text(ofSize: node.bytesReserved),
                 String(node.replicas), String(node.leading),
                 node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "-",
                 node.reasons.joined(separator: "; "))

@@ -43,6 +43,8 @@ struct Transact: AsyncParsableCommand {
     var putFile: [String] = []
     @Option(help: .duration("The time to live of all values that are put, and of counters that are created."))
     var ttl: DurationArgument<Seconds>?
+    @Flag(name: .customLong("keep-ttl"), help: "Keep the expiry of the keys that are put. Needs cluster level 10.")
+    var keepTTL = false
     @Option(help: ArgumentHelp("Increment a counter.", valueName: "key=amount")) var incr: [String] = []
     @Option(help: ArgumentHelp("Delete the key.", valueName: "key")) var del: [String] = []
     @Option(help: ArgumentHelp("Read the key.", valueName: "key")) var get: [String] = []
@@ -63,6 +65,10 @@ struct Transact: AsyncParsableCommand {
         }
         if ttl != nil, (put + putFile + incr).isEmpty {
             throw ValidationError("--ttl requires --put, --put-file or --incr; in JSON, add \"ttl\" to each operation")
+        }
+        if keepTTL, ttl != nil { throw ValidationError("--keep-ttl and --ttl cannot be combined") }
+        if keepTTL, (put + putFile).isEmpty {
+            throw ValidationError("--keep-ttl requires --put or --put-file; in JSON, add \"keep_ttl\" to each put")
         }
         guard try putFile.count(where: { try Transact.pair($0, "--put-file").1 == "-" }) <= 1 else {
             throw ValidationError("only one --put-file can read standard input")
@@ -142,6 +148,7 @@ struct Transact: AsyncParsableCommand {
             return BatchDocument.Operation(op: "put", key: key, value: value, ttl: ttl?.seconds)
         }
         puts += filePuts
+        for index in puts.indices where keepTTL { puts[index].keepTTL = true }
         return TransactionDocument(
             comparisons: try ifValue.map { text in
                 let (key, value) = try Transact.pair(text, "--if")

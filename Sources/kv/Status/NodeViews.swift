@@ -20,7 +20,7 @@ enum NodeViews {
         let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.standardURL }.map {
             let summary: String =
                 "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"
-            return Terminal.printable(([summary] + $0.reasons).joined(separator: "; "))
+            return Terminal.printable(Output.clauses([summary] + $0.reasons))
         }
         return lines.isEmpty ? [] : ["the nodes' own views, which are partial:"] + lines.sorted()
     }

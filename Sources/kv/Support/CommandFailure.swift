@@ -46,11 +46,14 @@ struct CommandFailure: Error, Hashable {
 
     /// The failure of a request that had no effect at any endpoint. The most specific exit code takes precedence.
     init(combining failures: [CommandFailure]) {
+        let heading: String = "the request failed at every endpoint that was tried:"
         var messages: [String] = []
-        for message in failures.map(\.message) where !message.isEmpty && !messages.contains(message) {
-            messages.append(message)
+        for failure in failures {
+            // A failure may itself combine several.
+            let message = String(failure.message.trimmingPrefix(heading + "\n  "))
+            if !message.isEmpty, !messages.contains(message) { messages.append(message) }
         }
-        if messages.count > 1 { messages.insert("the request failed at every endpoint that was tried:", at: 0) }
+        if messages.count > 1 { messages.insert(heading, at: 0) }
         self.init(
             failures.first { $0.code != .error }?.code ?? .error, messages.joined(separator: "\n  "),
             isTransient: failures.contains(where: \.isTransient))

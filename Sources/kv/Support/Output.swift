@@ -11,6 +11,11 @@ enum Output {
     /// Prints a message to standard error.
     static func note(_ text: String) { Terminal.say(escaped(text)) }
 
+    /// Joins sentences into one line.
+    static func clauses(_ sentences: [String]) -> String {
+        sentences.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
+    }
+
     /// A bare value. On a terminal it ends with a newline, so that the prompt starts on its own line.
     static func value(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         isTerminal ? Array((escaped(String(decoding: bytes, as: UTF8.self)) + "\n").utf8) : bytes

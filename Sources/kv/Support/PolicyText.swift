@@ -35,7 +35,8 @@ extension HealthDocument {
         let state: String =
             unavailable.writes > 0 || unavailable.reads > 0
             ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
-            : "survives \(redundancy.failuresText)"
+            // The margin counts nodes that a new controller has not heard from yet.
+            : verdict == .starting ? "the margin is not known yet" : "survives \(redundancy.failuresText)"
         return [
             "policy: \(policy.text)",
             "redundancy: at least \(counted(redundancy.copies, "complete replica")) of each key; \(state)",

@@ -71,10 +71,7 @@ final class ClusterWatcher: Sendable {
                 !hasExited(health.reasonNodes?.dropFirst($0).first ?? nil)
             }
             .map { health.reasons[$0] }
-            let reasons =
-                news.isEmpty
-                ? ""
-                : ": " + news.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
+            let reasons = news.isEmpty ? "" : ": " + Output.clauses(news)
             return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")

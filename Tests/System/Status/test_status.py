@@ -149,6 +149,35 @@ class Disks(Case):
         self.assertIn("worker2: ok, connected to 2 of 2 peers", done.stderr)
 
 
+class Text(Case):
+    def test_a_controller_that_has_just_started_promises_no_margin_and_shows_no_empty_node(self):
+        cluster = self.start(self.make())
+        documents = {path: cluster.ask(path) for path in ("/health", "/nodes")}
+
+        class Controller(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                body = json.dumps(documents.get(self.path, {})).encode()
+                self.send_response_only(200)
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+        server = self.enterContext(http.server.ThreadingHTTPServer(free_address(), Controller))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        node = documents["/nodes"]["nodes"][0]
+
+        def margin_and_keys():
+            lines = cluster.kv("status", "--url", f"http://{host_port(server.server_address)}").stdout.splitlines()
+            margin = next(line for line in lines if line.startswith("redundancy:")).split("; ")[1]
+            return margin, next(line for line in lines if line.startswith(node["name"])).split()[4]
+
+        self.assertEqual(margin_and_keys(), ("survives 1 node failure", str(node["keys"])))
+        documents["/health"]["verdict"] = "starting"
+        del node["last_heartbeat_ms_ago"]
+        self.assertEqual(margin_and_keys(), ("the margin is not known yet", "-"))
+
+
 class Links(Case):
     def start_apart(self):
         net = network.private_or_loopback(["worker1", "worker2", "worker3", CONTROLLER])
@@ -267,7 +296,7 @@ class Probe(Case):
                 self.end_headers()
                 self.wfile.write(body)
 
-            do_GET = do_PUT = forward
+            do_GET = do_PUT = forward  # noqa: N815
 
             def log_message(self, *_):
                 pass
