@@ -11,17 +11,20 @@ import KVReplication
 enum MoveSpaceChecks {
     static var all: [Check] {
         [
-            Check("moves-leave-space") { try movesNeverFillADisk(failing: 1) },
-            Check("recoveries-leave-space") { try movesNeverFillADisk(failing: 2) },
+            Check("moves-leave-space") { try movesNeverFillADisk(failing: 1, seeds: 60) },
+            // Two nodes' replicas never fit on the filled disks, so further seeds get larger ones.
+            Check("recoveries-leave-space") { try movesNeverFillADisk(failing: 2, seeds: 120, withLargeDisks: 60) },
         ]
     }
 
-    private static func movesNeverFillADisk(failing count: Int) throws {
+    private static func movesNeverFillADisk(failing count: Int, seeds: UInt64, withLargeDisks extra: UInt64 = 0) throws
+    {
         var (waiting, repaired) = (0, 0)
-        for seed in 0..<UInt64(60 * count) {
+        for seed in 0..<seeds + extra {
             let time = try SimulatedCluster.run(seed: seed, profile: .fullDisks) { cluster in
                 guard cluster.hosts.count - count >= 3 else { return }
-                if try fail(count, of: cluster).waitingForSpace == nil { repaired += 1 } else { waiting += 1 }
+                let health = try fail(count, of: cluster, addingBytes: seed < seeds ? 0 : 1 << 24)
+                if health.waitingForSpace == nil { repaired += 1 } else { waiting += 1 }
             }
             try expect(time.violations.isEmpty, "seed \(seed): \(time.violations)")
         }
@@ -29,9 +32,10 @@ enum MoveSpaceChecks {
     }
 
     /// Two failures cost some partitions their quorum, so the operator runs a recovery.
-    private static func fail(_ failures: Int, of cluster: SimulatedCluster) throws -> HealthDocument {
+    private static func fail(_ failures: Int, of cluster: SimulatedCluster, addingBytes: Int) throws -> HealthDocument {
         let (time, survivors) = (cluster.time, cluster.hosts.dropFirst(failures))
         let keys = try fillDisks(of: cluster, sparing: failures)
+        for host in survivors { host.drive.volume?.capacity += addingBytes }
         for host in cluster.hosts.prefix(failures) { host.crash(downFor: 81_000_000) }
         if failures > 1 {
             time.run(for: 3_000_000)
