@@ -154,6 +154,8 @@ import Testing
     @Test func `the node table has readable sizes and the name of a plugin`() {
         var node = NodeDocument(name: "a", state: .up, reasons: [], weight: 100)
         node.backend = "plugin"
+        #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["plugin", "-", "-"], "before its first report")
+        node.lastHeartbeatMsAgo = 100
         #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["plugin", "0", "0 B"])
         (node.backendName, node.keys, node.bytesOnDisk) = ("page", 1_234_567, 293_552_128)
         #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["page (plugin)", "1,234,567", "280 MiB"])
