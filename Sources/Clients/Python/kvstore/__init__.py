@@ -10,6 +10,9 @@ Reads and writes are linearizable. Requests that definitely had no effect are re
 write that may have been applied is never retried, and raises OutcomeUnknown. All request errors are StoreErrors.
 """
 
+from datetime import timedelta as timedelta
+
+from . import _async_watch, _watch
 from ._async_client import AsyncClient
 from ._async_lock import AsyncHeldLock
 from ._async_watch import AsyncWatch
@@ -72,5 +75,10 @@ __all__ = [
 ]
 
 # Pickles and tracebacks use the public name, so that they do not depend on the layout of the private modules.
+# `typing.get_type_hints` then looks up the annotations of a class in this module, which therefore imports `timedelta`.
 for _name in __all__:
     globals()[_name].__module__ = __name__
+
+# These modules cannot import the clients that their annotations name, because the clients import them.
+vars(_watch).update(Client=Client)
+vars(_async_watch).update(AsyncClient=AsyncClient)
