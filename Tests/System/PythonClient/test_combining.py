@@ -15,7 +15,6 @@ from unittest import mock
 
 from concurrent_calls import PATIENCE, Gate, begin, outcome
 from kvstore import Entry, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, Unavailable, _lane
-from kvstore._batch_support import _BatchSupport
 from kvstore._queued_call import _QueuedCall
 from kvstore._routing import _Address, _Attempts
 from kvstore._runtime import _run
@@ -289,24 +288,29 @@ class BackgroundProbeTests(CombiningCase):
     def setUp(self):
         self.gate = Gate(self, awaits_probes=False)
 
-    def test_calls_go_alone_until_the_probe_has_succeeded(self):
-        held, finished, probe = Held(self), threading.Event(), _BatchSupport._probe
+    def hold_probe(self, *script):
+        """Returns the server, the futures of two queued puts, and the connection of their probe."""
+        held = Held(self)
         self.enterContext(mock.patch("kvstore._batch_support._PROBE_SECONDS", 600))
-
-        async def report(*given):
-            await probe(*given)
-            finished.set()
-
-        self.enterContext(mock.patch.object(_BatchSupport, "_probe", report))
-        server, client = self.serve(written(), written(), batch(result(0), result(1)))
+        server, client = self.serve(*script)
         server.probe_reply = held
-        self.assert_goes_alone(call(client, "put"), VERSION)
-        connection = held.next()
-        self.assert_goes_alone(call(client, "put"), VERSION)
-        connection.sendall(NO_RESULTS)
-        self.assertTrue(finished.wait(PATIENCE))
-        self.assertEqual((self.pair(client, "put"), kinds(server)), ([VERSION] * 2, ["PUT", "PUT", 2]))
-        self.assertEqual(len(server.probes), 1)
+        return server, self.gate.together(call(client, "put"), call(client, "put")), held.next()
+
+    def test_calls_wait_for_the_probe_and_go_alone_only_if_it_fails(self):
+        self.enterContext(mock.patch("kvstore._batch_support._WAIT_SECONDS", 600))
+        for reply, response, expected in (
+            (NO_RESULTS, batch(result(0), result(1)), [2]),
+            (problem(400, "unknown_parameter"), written(), ["PUT"] * 2),
+        ):
+            server, futures, connection = self.hold_probe(response)
+            connection.sendall(closing(reply))
+            self.assertEqual(([outcome(each) for each in futures], kinds(server)), ([VERSION] * 2, expected))
+            self.assertEqual(len(server.probes), 1)
+
+    def test_calls_go_alone_if_the_probe_hangs(self):
+        self.enterContext(mock.patch("kvstore._batch_support._WAIT_SECONDS", 0.01))
+        server, futures, _ = self.hold_probe(written())
+        self.assertEqual(([outcome(each) for each in futures], kinds(server)), ([VERSION] * 2, ["PUT"] * 2))
 
     def test_a_call_goes_alone_if_the_probe_cannot_start(self):
         _, client = self.serve(written())
@@ -328,17 +332,44 @@ class OutcomeTests(CombiningCase):
                     with Mock(reply) as other, other.client(600) as combining:
                         self.assertEqual((self.pair(combining, name), kinds(other)), ([plain] * 2, [2]))
 
-    def test_each_call_gets_its_own_result_and_retries_go_alone(self):
+    def test_each_call_gets_its_own_result_and_only_one_that_was_not_applied_is_retried(self):
         results = [result(2, "increment", value="7"), failure(0, "put", 503, "electing", "not_applied")]
         results += [failure(3, "put", 504, "outcome_unknown", "unknown"), result(1, "delete", status=204)]
         held = Held(self)
         server, client = self.serve(held, written(version="9.9.9"))
         futures = self.gate.together(*(call(client, name) for name in ("put", "delete", "increment", "put")))
         connection = held.next()
-        self.gate.close()
         connection.sendall(closing(batch(*results)))
         expected = ["9.9.9", None, 7, (OutcomeUnknown, "outcome_unknown", "unknown")]
         self.assertEqual(([outcome(future) for future in futures], kinds(server)), (expected, [4, "PUT"]))
+
+    def retry_pair(self, name, retries, *script):
+        """Returns the outcomes and the requests of two calls whose first `retries` retries find a busy lane."""
+        held = Held(self)
+        server, client = self.serve(*[held] * retries, *script[retries:])
+        futures = self.gate.together(call(client, name), call(client, name))
+        for reply in script[:retries]:
+            connection = held.next()
+            self.gate.close()
+            connection.sendall(closing(reply))
+            self.gate.await_offer(), self.gate.await_offer()
+            self.gate.open()
+        return [outcome(future) for future in futures], kinds(server)
+
+    def test_retries_are_combined(self):
+        electing = batch(*(failure(index, "put", 503, "electing", "not_applied") for index in range(2)))
+        script = [electing, *[problem(503, "overloaded", "not_applied")] * 2, batch(result(0), result(1))]
+        self.assertEqual(self.retry_pair("put", 3, *script), ([VERSION] * 2, [2] * 4))
+
+    def test_reads_go_alone_after_a_proxy_has_failed_two_batches(self):
+        def fail_again(connection):
+            self.gate.close()
+            connection.sendall(closing(bad_gateway))
+
+        bad_gateway = answer(502, b"no", "text/html")
+        self.assertEqual(
+            self.retry_pair("get", 1, bad_gateway, fail_again, value()), ([ENTRY] * 2, [2, 2, "GET", "GET"])
+        )
 
     def test_a_stalled_operation_delays_no_other_call_and_close_strands_none(self):
         held = Held(self)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
+from collections import OrderedDict
 
+from ._async_waiting import _AsyncFlag
 from ._errors import NotApplied, Unavailable
 
 _RUNNING_CALLS = 512
@@ -16,26 +17,34 @@ class _Admission:
     """Calls that exceed the limit wait in arrival order."""
 
     def __init__(self) -> None:
-        self._slots, self._waiting = asyncio.Semaphore(_RUNNING_CALLS), 0
+        self._free = _RUNNING_CALLS
+        self._waiting: OrderedDict[_AsyncFlag, None] = OrderedDict()
 
     async def enter(self, is_write: bool, last_start: float) -> None:
         """Raises NotApplied or Unavailable if the call cannot start by `last_start`. Otherwise, it must `leave`."""
-        if not self._slots.locked():
-            await self._slots.acquire()
+        if self._free:
+            self._free -= 1
             return
         kind = NotApplied if is_write else Unavailable
-        if self._waiting >= _WAITING_CALLS:
+        if len(self._waiting) >= _WAITING_CALLS:
             message = f"{_WAITING_CALLS} calls are already waiting in this client; start fewer at a time"
             raise kind(message, code="client_overloaded")
-        self._waiting += 1
+        turn = _AsyncFlag()
+        self._waiting[turn] = None
         try:
-            async with asyncio.timeout(last_start - time.monotonic()):
-                await self._slots.acquire()
-        except TimeoutError:
-            message = f"timed out behind {_RUNNING_CALLS} running calls of this client; start fewer at a time"
-            raise kind(message, code="client_overloaded") from None
+            await turn.wait(last_start - time.monotonic())
+        except BaseException:
+            if turn.is_set():
+                self.leave()
+            raise
         finally:
-            self._waiting -= 1
+            self._waiting.pop(turn, None)
+        if not turn.is_set():
+            message = f"timed out behind {_RUNNING_CALLS} running calls of this client; start fewer at a time"
+            raise kind(message, code="client_overloaded")
 
     def leave(self) -> None:
-        self._slots.release()
+        if self._waiting:
+            self._waiting.popitem(last=False)[0].set()
+        else:
+            self._free += 1

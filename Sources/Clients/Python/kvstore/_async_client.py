@@ -69,6 +69,7 @@ class AsyncClient(_BaseClient):
                 for watch in self._watches:
                     watch._stop()
                 self._runtime.abort()
+                self._router.pool.clear()
         await self._runtime.wait_closed()
 
     # Keys

@@ -6,17 +6,16 @@ import asyncio
 import ipaddress
 import socket
 import ssl
-import time
 from collections.abc import Callable
 
 from ._async_lane import _AsyncLane
 from ._async_stream import _AsyncStream
-from ._async_waiting import _AsyncFlag, _AsyncSignal, _expire
+from ._async_waiting import _AsyncFlag, _AsyncSignal, _in_own_thread
 from ._errors import Invalid, _closed
 from ._fork import _Forkable
 from ._lane import _Send
 from ._routing import _Address
-from ._runtime import _CONNECT_SECONDS, _Work
+from ._runtime import _CONNECT_SECONDS, _TLS, _Work
 
 
 class _AsyncRuntime:
@@ -27,8 +26,6 @@ class _AsyncRuntime:
         self.is_closed = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._streams: set[_AsyncStream] = set()
-        self._connecting: set[asyncio.Timeout] = set()
-        self._system_tls: ssl.SSLContext | None = None
 
     def check(self) -> None:
         if self.is_closed:
@@ -39,45 +36,32 @@ class _AsyncRuntime:
         elif self.loop is not loop:
             raise Invalid("the client belongs to another event loop; create one AsyncClient for each loop")
 
-    async def connect(self, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> _AsyncStream:
-        try:
-            async with asyncio.timeout(max(0.001, deadline - time.monotonic())) as scope:
-                self._connecting.add(scope)
-                try:
-                    return await self._connect(address, tls)
-                finally:
-                    self._connecting.discard(scope)
-        except TimeoutError:
-            raise TimeoutError("the client is closed" if self.is_closed else "timed out") from None
-
-    async def _connect(self, address: _Address, tls: ssl.SSLContext | None) -> _AsyncStream:
-        if not address.is_encrypted:
-            tls = None
-        elif tls is None:
-            # Loading the trust store takes long enough to stall other tasks.
-            tls = self._system_tls = self._system_tls or await asyncio.to_thread(ssl.create_default_context)
+    async def connect(self, address: _Address, tls: _TLS) -> _AsyncStream:
         *others, last = await _ip_addresses(address)
+        context = await _in_own_thread(tls) if address.is_encrypted else None
         for host in others:
             try:
-                return await self._open(host, address, tls)
+                return await self._open(host, address, context)
             except ssl.SSLError:
                 raise
             except OSError:
                 continue
-        return await self._open(last, address, tls)
+        return await self._open(last, address, context)
 
     async def _open(self, host: str, address: _Address, tls: ssl.SSLContext | None) -> _AsyncStream:
         stream = _AsyncStream()
         try:
-            # The TLS handshake gets as long as the TCP handshake.
+            # Only the client's own tasks connect. Before Python 3.11.3, `timeout` fails in a task that was cancelled.
             async with asyncio.timeout(_CONNECT_SECONDS * (1 if tls is None else 2)):
                 await asyncio.get_running_loop().create_connection(
                     lambda: stream, host, address.port, ssl=tls, server_hostname=None if tls is None else address.host
                 )
             if self.is_closed:
                 raise ConnectionAbortedError("the client is closed")
-        except BaseException:
+        except BaseException as error:
             stream.close()
+            if isinstance(error, TimeoutError):
+                raise TimeoutError("timed out") from None
             raise
         # Not earlier, because uvloop never reports the close of a connection whose connect was cancelled.
         stream.register(self._streams)
@@ -114,14 +98,12 @@ class _AsyncRuntime:
         self.is_closed = True
         for task in self._tasks:
             task.cancel()
-        for scope in self._connecting:
-            _expire(scope)
         for stream in list(self._streams):
             stream.close()
 
     async def wait_closed(self) -> None:
         """Waits until `abort` is complete. That takes a few iterations of the loop, and does not depend on a server."""
-        while self._tasks or self._connecting or self._streams:
+        while self._tasks or self._streams:
             await asyncio.sleep(0)
         # The transport of an interrupted connect closes its socket in the next iteration.
         await asyncio.sleep(0)
@@ -131,6 +113,6 @@ async def _ip_addresses(address: _Address) -> list[str]:
     try:
         ipaddress.ip_address(address.host)
     except ValueError:
-        found = await asyncio.get_running_loop().getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+        found = await _in_own_thread(lambda: socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM))
         return [str(entry[4][0]) for entry in found]
     return [address.host]

@@ -1,9 +1,18 @@
-"""Timed and interruptible waits for tasks."""
+"""The waits of tasks.
+
+They avoid `asyncio.timeout`, because before Python 3.11.3 it cancels a task that is cleaning up after a cancellation.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
+import threading
+from collections.abc import Callable
+from typing import TypeVar
+
+_Value = TypeVar("_Value")
 
 
 def _resolve(future: asyncio.Future[None]) -> None:
@@ -20,10 +29,26 @@ async def _wait(future: asyncio.Future[None], seconds: float) -> None:
         timer.cancel()
 
 
-def _expire(scope: asyncio.Timeout) -> None:
-    """Interrupts another task's `async with scope` block with a TimeoutError, without cancelling the rest of it."""
-    if not scope.expired():
-        scope.reschedule(0)
+async def _in_own_thread(work: Callable[[], _Value]) -> _Value:
+    """Runs blocking work. The loop's executor may be busy with the application's work, and would delay its exit."""
+    loop = asyncio.get_running_loop()
+    finished: asyncio.Future[None] = loop.create_future()
+    outcome: concurrent.futures.Future[_Value] = concurrent.futures.Future()
+
+    def run() -> None:
+        try:
+            outcome.set_result(work())
+        except Exception as error:
+            outcome.set_exception(error)
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            loop.call_soon_threadsafe(_resolve, finished)
+
+    try:
+        threading.Thread(target=run, name="kvstore-connector", daemon=True).start()
+    except RuntimeError:  # The process is at its thread limit, or the interpreter is exiting.
+        return work()
+    await finished
+    return outcome.result()
 
 
 class _AsyncSignal:

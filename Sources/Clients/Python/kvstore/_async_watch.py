@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import math
 from collections.abc import AsyncIterator
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from ._async_waiting import _expire
 from ._errors import Invalid
+from ._routing import _Attempts
 from ._types import Change, Reset
 from ._watcher import _Watcher
 
@@ -24,8 +25,8 @@ class AsyncWatch(_Watcher, AsyncIterator[Change | Reset]):
     `async with` waits until the watch has started, and closes it on exit. Without it, the first iteration starts the
     watch. Iteration ends when the watch or its client is closed.
 
-    A cancelled iteration loses no change, so `asyncio.wait_for(anext(watch), seconds)` can be repeated. The watch stops
-    reading from the server while 256 KiB are unread.
+    A cancelled iteration loses no change, so `asyncio.wait_for(anext(watch), seconds)` can be repeated. A reconnect
+    continues between such calls. The watch stops reading from the server while 256 KiB are unread.
 
     Raises:
         Invalid: another task is already waiting for this watch.
@@ -45,7 +46,8 @@ class AsyncWatch(_Watcher, AsyncIterator[Change | Reset]):
         """Not for applications; use `AsyncClient.watch`."""
         super().__init__(client, prefix, after, values, is_key, heartbeat)
         self._runtime = client._runtime
-        self._reading: asyncio.Timeout | None = None
+        self._is_reading = False
+        self._connecting: asyncio.Task[None] | None = None
 
     async def aclose(self) -> None:
         """Ends the iteration, even if another task is waiting in it, and closes the connection."""
@@ -75,27 +77,33 @@ class AsyncWatch(_Watcher, AsyncIterator[Change | Reset]):
 
     def _stop(self) -> None:
         self._ending.set()
-        if self._reading is not None:
-            _expire(self._reading)
+        if self._connecting is not None:
+            self._connecting.cancel()
         self._disconnect()
+
+    async def _ensure_stream(self, attempts: _Attempts, failure: Exception | None, deadline: float) -> None:
+        """Connects in a task of the client, because the reader may be cancelled more often than a round trip takes."""
+        if self._connecting is None:
+            if self._parser is not None:
+                return
+            work = functools.partial(super()._ensure_stream, attempts, failure, deadline)
+            self._connecting = self._runtime.spawn(work, "kvstore-watch")
+            # The error is for the next reader. If there is none, asyncio need not log it.
+            self._connecting.add_done_callback(lambda task: task.cancelled() or task.exception())
+        if not self._connecting.done():
+            await asyncio.wait([self._connecting])
+        task, self._connecting = self._connecting, None
+        if not self._ending.is_set():
+            task.result()
 
     async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
         if self._ending.is_set():
             return None
         self._runtime.check()
-        if self._reading is not None:
+        if self._is_reading:
             raise Invalid("another task is already waiting for this watch; use one watch for each task")
+        self._is_reading = True
         try:
-            async with asyncio.timeout(None) as self._reading:
-                return await self._next(deadline)
-        except TimeoutError:
-            return None
-        except Invalid:
-            # The client can close before the interruption arrives.
-            if self._ending.is_set():
-                return None
-            raise
+            return await self._next(deadline)
         finally:
-            self._reading = None
-            if self._ending.is_set():
-                self._disconnect()
+            self._is_reading = False

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import functools
 import os
-import ssl
 import warnings
 from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Self
 
-from ._connection import _Connection, _Pool
+from ._connection import _Connection
 from ._errors import Invalid, NotApplied, Unavailable
+from ._pool import _Pool
 from ._protocol import Parsed, _Answer, _Request
 from ._router import _Router
 from ._routing import _Address, _Attempts
 from ._runtime import _Runtime
 from ._topology import _Topology
+from ._trust import _Trust
 from ._types import Operation
 from ._validation import _TOKEN, _timeout
 
@@ -48,11 +49,11 @@ class _BaseClient:
             addresses: the controller or nodes, as `host:port`, `http://...` or `https://...`. One is enough; more
                 allow failover if it is down.
             token: a bearer token from `kv security`.
-            ca: the path of the cluster's `ca.crt`. The default is the system's trust store. Addresses without a
-                scheme use TLS if `token` or `ca` is set.
-            timeout: the time limit of a call in seconds, up to one day. It includes retries, but not the DNS
-                lookups of a blocking client. It applies to each page of a listing and to each 1000 operations of a
-                batch. The `timeout` argument of a call overrides it.
+            ca: the path of the cluster's `ca.crt`. New connections use its latest content. The default is the system's
+                trust store. Addresses without a scheme use TLS if `token` or `ca` is set.
+            timeout: the time limit of a call in seconds, up to one day. It includes connecting and retries. It applies
+                to each page of a listing and to each 1000 operations of a batch. The `timeout` argument of a call
+                overrides it.
             discover: if False, the client connects only to `addresses`, never to the addresses in the cluster map.
             combine: if False, every call is a separate request, even if many calls run concurrently.
 
@@ -71,12 +72,15 @@ class _BaseClient:
         for address in given:
             if token is not None and not address.is_private:
                 warnings.warn(f"the token is sent to {address} without TLS; use https://", stacklevel=2)
-        tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
+        path = os.path.abspath(ca) if ca else None
+        trust = _Trust(path)
+        if any(address.is_encrypted for address in given):
+            trust.context()  # A wrong path fails here, and not in the first call.
         self._timeout = timeout
         fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        pool = _Pool(self._create_runtime(), tls)
+        pool = _Pool(self._create_runtime(), trust)
         self._router = _Router(_Topology(given, token is not None, discover), pool, fields, timeout, combine)
-        urls, path = [str(address) for address in given], ca and os.path.abspath(ca)
+        urls = [str(address) for address in given]
         self._recreate = functools.partial(
             type(self), urls, token=token, ca=path, timeout=timeout, discover=discover, combine=combine
         )

@@ -9,9 +9,10 @@ from collections.abc import Callable
 from typing import Any
 
 from ._batch_support import _batch_request, _BatchSupport
-from ._connection import _Connection, _Pool
+from ._connection import _Connection
 from ._errors import NotThisStore, OutcomeUnknown, StoreError, Unavailable, _Garbled, _reason
 from ._http_parser import _CutOff
+from ._pool import _Pool
 from ._protocol import _MALFORMED, _Answer, _is_cut, _Item
 from ._queued_call import _Call, _release, _settle
 from ._routing import _Address
@@ -50,15 +51,12 @@ class _BatchSender:
         self._support, self._observer = support, observer
 
     async def send(self, calls: list[_Call]) -> None:
-        if not self._support.is_confirmed:
-            # An earlier batch was rejected while these calls were queued.
-            _release(calls)
-            return
         calls = _with_similar_deadlines(calls)
         if not calls:
             return
+        share = min(call.share for call in calls)
         try:
-            connection = await self._pool.take(self._address, min(call.share for call in calls))
+            connection = await self._pool.take(self._address, share)
         except OSError as error:
             _fail(calls, Unavailable(f"cannot connect to {self._address}: {_reason(error)}"), error)
             return
@@ -66,8 +64,10 @@ class _BatchSender:
             _fail(calls, error, None)
             return
         try:
+            if not await self._support.confirmed(share):
+                _release(calls)
             # Calls are claimed only now, because they may have expired or been withdrawn while connecting.
-            if calls := _claimed(calls):
+            elif calls := _claimed(calls):
                 await self._exchange(connection, calls)
         except _TooLong as error:
             self._support.reads_paused_until = time.monotonic() + _LARGE_PAUSE
@@ -165,8 +165,8 @@ def _claimed(calls: list[_Call]) -> list[_Call]:
 def _fail(calls: list[_Call], error: StoreError, cause: BaseException | None) -> None:
     # Raising an exception changes it, so callers cannot share one.
     errors = [copy.copy(error) for _ in calls]
-    for own in errors:
-        own.__cause__ = cause
+    for call, own in zip(calls, errors, strict=True):
+        call.has_batch_failed, own.__cause__ = not error.code, cause
     _settle(calls, [Result(error=own) for own in errors])
 
 

@@ -12,18 +12,16 @@ from collections.abc import Callable
 from . import _fork
 from ._lane import _Lane, _Send
 from ._routing import _Address
-from ._runtime import _CONNECT_SECONDS, _run, _Work
+from ._runtime import _CONNECT_SECONDS, _TLS, _run, _Work
 
 
 class _BlockingStream:
-    def __init__(self, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> None:
-        seconds = max(0.001, min(_CONNECT_SECONDS, deadline - time.monotonic()))
-        self._socket = socket.create_connection((address.host, address.port), seconds)
+    def __init__(self, address: _Address, tls: _TLS) -> None:
+        self._socket = socket.create_connection((address.host, address.port), _CONNECT_SECONDS)
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if address.is_encrypted:
-                context = tls or ssl.create_default_context()
-                self._socket = context.wrap_socket(self._socket, server_hostname=address.host)
+                self._socket = tls().wrap_socket(self._socket, server_hostname=address.host)
         except BaseException:
             self._socket.close()
             raise
@@ -88,8 +86,8 @@ class _BlockingRuntime:
     def check(self) -> None:
         """Any thread may use a blocking client, even after `close`."""
 
-    async def connect(self, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> _BlockingStream:
-        return _BlockingStream(address, tls, deadline)
+    async def connect(self, address: _Address, tls: _TLS) -> _BlockingStream:
+        return _BlockingStream(address, tls)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)

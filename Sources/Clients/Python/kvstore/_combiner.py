@@ -9,13 +9,16 @@ from typing import Any, cast
 
 from ._batch_sender import _BatchSender, _Observer
 from ._batch_support import _BatchSupport
-from ._connection import _Pool
 from ._errors import OutcomeUnknown, Unavailable
 from ._lane import _BaseLane
+from ._pool import _Pool
 from ._protocol import Parsed, _Item
 from ._queued_call import _Call
-from ._routing import _Address
+from ._routing import _Address, _Attempts
 from ._types import Get, Operation, Result
+
+_FAILED_BATCHES = 2
+"""A call goes alone after this many, because a proxy may fail batches and still serve plain requests."""
 
 
 class _Expired(Exception):
@@ -29,7 +32,7 @@ class _Combiner:
         """`observe` is a method of the combiner's owner."""
         # A reference cycle would keep the connections of a discarded client open until the next garbage collection.
         self._pool, self._observer = pool, weakref.WeakMethod(observe)
-        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_BaseLane, _BatchSupport]] = {}
+        self._lanes: dict[tuple[_Address, bool, bool, str | None], tuple[_BaseLane, _BatchSupport]] = {}
         self._support: dict[_Address, _BatchSupport] = {}
         pool.runtime.repair_after_fork(self)
 
@@ -43,21 +46,24 @@ class _Combiner:
         address: _Address,
         fields: dict[str, str],
         share: float,
-        deadline: float,
+        attempts: _Attempts,
         send_alone: Callable[[], Awaitable[Parsed]],
     ) -> Parsed:
         """Runs the operation in a batch or with `send_alone`, with the same return value and errors."""
         is_write = not isinstance(operation, Get)
-        lane, support = self._lane(address, fields, is_write)
+        if attempts.failed_batches >= _FAILED_BATCHES:
+            return await send_alone()
+        lane, support = self._lane(address, fields, is_write, attempts.is_retry)
         now = time.monotonic()
         if now < support.paused_until or (now < support.reads_paused_until and not is_write):
             return await send_alone()
         ticket = object()
         try:
-            if lane.start(ticket) or not support.confirm(fields, now):
+            if lane.start(ticket) or not support.is_expected(fields, now):
                 return await send_alone()
-            call = lane.new_call(_Item.of(operation), share, deadline if is_write else share, ticket)
+            call = lane.new_call(_Item.of(operation), share, attempts.deadline if is_write else share, ticket)
             if (result := await _await_result(lane, call, address)) is not None:
+                attempts.failed_batches += call.has_batch_failed
                 return cast(Parsed, _returned(call.item, result))
             if time.monotonic() >= share:
                 raise _Expired
@@ -65,9 +71,12 @@ class _Combiner:
         finally:
             lane.finish(ticket)
 
-    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_BaseLane, _BatchSupport]:
+    def _lane(
+        self, address: _Address, fields: dict[str, str], is_write: bool, is_retry: bool
+    ) -> tuple[_BaseLane, _BatchSupport]:
+        # A batch has one timeout, and a retry gets another share of its time than a first attempt.
         # The cluster ID is the only header that can differ between the calls of a client.
-        key = (address, is_write, fields.get("KV-Cluster-ID"))
+        key = (address, is_write, is_retry, fields.get("KV-Cluster-ID"))
         if (found := self._lanes.get(key)) is not None:
             return found
         support = self._support.setdefault(address, _BatchSupport(self._pool, address))

@@ -1,4 +1,4 @@
-"""HTTP/1.1 connections and their pool."""
+"""An HTTP/1.1 connection."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import contextlib
 import math
 import os
 import ssl
-import threading
 import time
 from collections.abc import Iterator
 
@@ -14,27 +13,27 @@ from ._errors import _Garbled
 from ._http_parser import _Parser
 from ._protocol import _Answer, _Request
 from ._routing import _Address
-from ._runtime import _Runtime, _Stream
+from ._runtime import _TLS, _Runtime, _Stream
 from ._validation import LONGEST_TIMEOUT
 
 _SEND_BYTES = 1 << 18
 _IDLE_SECONDS = 5.0
 """Well below the idle timeouts of servers and proxies, because a request can race with their close."""
-_KEPT_CONNECTIONS = 16
-"""The maximum number of idle connections per server."""
 
 
 class _Connection:
     """A connection to one server, used by one thread or task at a time."""
 
     def __init__(self, address: _Address, stream: _Stream, opened_at: float) -> None:
-        self.is_reusable = self.has_sent = False
+        self.is_reusable, self.has_sent = True, False
         """Whether another request may follow, and whether the server may have received all of this one."""
+        self.is_new = True
+        """Whether no request has begun."""
         self.deadline = math.inf
         self.patience = LONGEST_TIMEOUT
         """How many seconds the server may be silent."""
         self.process = os.getpid()
-        self.opened_at = self.used_at = opened_at
+        self.opened_at, self.used_at = opened_at, time.monotonic()
         self.address = address
         self._stream, self._parser = stream, _Parser()
         self._pieces: Iterator[bytes] = iter(())
@@ -42,12 +41,11 @@ class _Connection:
         self._silent_since: float | None = None
 
     @staticmethod
-    async def open(runtime: _Runtime, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> _Connection:
+    async def open(runtime: _Runtime, address: _Address, tls: _TLS) -> _Connection:
         """Raises OSError if it cannot connect."""
         opened_at = time.monotonic()
-        runtime.check()
         try:
-            return _Connection(address, await runtime.connect(address, tls, deadline), opened_at)
+            return _Connection(address, await runtime.connect(address, tls), opened_at)
         except OSError:
             raise  # A certificate error is also a ValueError.
         except ValueError as error:
@@ -88,7 +86,7 @@ class _Connection:
 
     async def begin(self, request: _Request, common: dict[str, str], patience: float, deadline: float) -> _Answer:
         """Sends a request and reads the response headers by `deadline`. The server gets until `patience`."""
-        self.is_reusable = self.has_sent = self._has_response = False
+        self.is_new = self.is_reusable = self.has_sent = self._has_response = False
         self.deadline = deadline
         head = request.head(self.address, common, patience - time.monotonic())
         rest = memoryview(head + (request.body or b""))
@@ -146,59 +144,12 @@ class _Connection:
         return left
 
 
-class _Pool:
-    """Idle connections."""
-
-    def __init__(self, runtime: _Runtime, tls: ssl.SSLContext | None) -> None:
-        self.runtime, self._tls = runtime, tls
-        self._lock = threading.Lock()
-        self._connections: dict[_Address, list[_Connection]] = {}
-        self._cleared_at = -math.inf
-        runtime.repair_after_fork(self)
-
-    def _after_fork(self) -> None:
-        self._lock = threading.Lock()
-        self.clear()
-
-    async def take(self, address: _Address, deadline: float) -> _Connection:
-        """Returns an idle connection or opens one. Raises OSError."""
-        while True:
-            with self._lock:
-                kept = self._connections.get(address)
-                connection = kept.pop() if kept else None
-            if connection is None:
-                return await self.open(address, deadline)
-            if connection.is_at_rest():
-                return connection
-            connection.close()
-
-    async def open(self, address: _Address, deadline: float) -> _Connection:
-        return await _Connection.open(self.runtime, address, self._tls, deadline)
-
-    def give_back(self, connection: _Connection) -> None:
-        with self._lock:
-            kept = self._connections.setdefault(connection.address, [])
-            # A probe can finish after the client was closed.
-            if connection.is_reusable and connection.opened_at >= self._cleared_at and len(kept) < _KEPT_CONNECTIONS:
-                kept.append(connection)
-                return
-        connection.close()
-
-    def clear(self) -> None:
-        with self._lock:
-            connections, self._connections = self._connections, {}
-            self._cleared_at = time.monotonic()
-        for kept in connections.values():
-            for connection in kept:
-                connection.close()
-
-
-async def _speaks_tls(runtime: _Runtime, address: _Address, deadline: float) -> bool:
+async def _speaks_tls(runtime: _Runtime, address: _Address) -> bool:
     """Whether a TLS handshake succeeds. No data is sent, so the certificate is not verified."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
-        (await _Connection.open(runtime, address._replace(is_encrypted=True), context, deadline)).close()
+        (await _Connection.open(runtime, address._replace(is_encrypted=True), lambda: context)).close()
     except OSError:
         return False
     return True

@@ -25,6 +25,8 @@ class _Call(ABC):
         self.is_settled = False
         self.result: Result | None = None
         """None means that the call has had no effect, and that the caller must send it alone."""
+        self.has_batch_failed = False
+        """Whether the whole request failed without a response from the store."""
         self.is_interruptible = True
         """Whether the caller can be stopped at any point, so that it must not be relied on to wake others."""
         self.relay: deque[_Call] | None = None

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ._combiner import _Combiner, _Expired
-from ._connection import _Connection, _Pool, _speaks_tls
+from ._connection import _Connection, _speaks_tls
 from ._errors import (
     Invalid,
     NotApplied,
@@ -25,6 +25,7 @@ from ._errors import (
     _reason,
 )
 from ._http_parser import _CutOff
+from ._pool import _Pool
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Address, _Attempts
 from ._runtime import _run, _Runtime
@@ -81,11 +82,9 @@ class _Router:
             return answer.read(parse)
 
         try:
-            if operation is None or self._combiner is None or attempts.is_retry:
+            if operation is None or self._combiner is None:
                 return await send_alone()
-            return await self._combiner.run(
-                operation, server.address, server.fields, share, attempts.deadline, send_alone
-            )
+            return await self._combiner.run(operation, server.address, server.fields, share, attempts, send_alone)
         except _Expired:
             raise Unavailable(f"timed out while waiting to send to {server.address}") from None
         except StoreError as error:
@@ -189,7 +188,7 @@ class _Router:
                 await self._check_health(probe)
             failure = None
         except StoreError as error:
-            failure = await _explained(self.runtime, error, probe.address, time.monotonic() + self._probe_seconds)
+            failure = await _explained(self.runtime, error, probe.address)
         finally:
             with self._lock:
                 self._selector.probed(probe.address, failure, time.monotonic())
@@ -233,7 +232,7 @@ class _Router:
             answer.read(_Answer.document)
 
 
-async def _explained(runtime: _Runtime, error: StoreError, address: _Address, deadline: float) -> StoreError:
+async def _explained(runtime: _Runtime, error: StoreError, address: _Address) -> StoreError:
     """Distinguishes a TLS misconfiguration from an outage, because only an outage is worth retrying."""
     cause = error.__cause__
     if isinstance(cause, ssl.SSLError) and not isinstance(
@@ -242,7 +241,7 @@ async def _explained(runtime: _Runtime, error: StoreError, address: _Address, de
         return NotThisStore(f"{address} cannot be trusted: {_reason(cause)}; set `ca` to the cluster's ca.crt")
     # Some servers that speak TLS close the connection without a word when they are asked in plain text.
     is_cut = isinstance(cause, (_CutOff, ConnectionResetError)) and not address.is_encrypted
-    if is_cut and await _speaks_tls(runtime, address, deadline):
+    if is_cut and await _speaks_tls(runtime, address):
         message = f"{address} accepts only encrypted (TLS) connections: use https:// and set `ca`"
         return Refused(message, code="encryption_required")
     return error

@@ -23,6 +23,8 @@ class _Attempts:
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
+        self.failed_batches = 0
+        """How many attempts were part of a batch that got no response from the store."""
         self.succeeded()
 
     def succeeded(self) -> None:

@@ -20,9 +20,11 @@ if TYPE_CHECKING:
 
 _Value = TypeVar("_Value")
 _Work = Callable[[], Coroutine[Any, Any, None]]
+_TLS = Callable[[], ssl.SSLContext]
+"""Provides the context for a new connection. It may block."""
 
 _CONNECT_SECONDS = 2.0
-"""The time limit for connecting to one IP address."""
+"""The time limit for connecting to one IP address. A TLS handshake gets as long again."""
 
 
 def _run(coroutine: Coroutine[Any, Any, _Value]) -> _Value:
@@ -82,8 +84,8 @@ class _Runtime(Protocol):
     def check(self) -> None:
         """Raises Invalid if the caller may not send requests."""
 
-    async def connect(self, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> _Stream:
-        """Raises OSError, or ValueError for an invalid host name. `tls` defaults to the system's trust store."""
+    async def connect(self, address: _Address, tls: _TLS) -> _Stream:
+        """Raises OSError, or ValueError for an invalid host name. The system's resolver limits the name lookup."""
 
     async def sleep(self, seconds: float) -> None: ...
 

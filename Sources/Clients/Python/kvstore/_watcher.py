@@ -89,32 +89,49 @@ class _Watcher(ABC):
             return first
         self._position = self._reached
         attempts = _Attempts(self._client._timeout)
-        while not self._ending.is_set():
+        failure: Exception | None = None
+        try:
+            while not self._ending.is_set():
+                await self._ensure_stream(attempts, failure, deadline)
+                try:
+                    if (news := await self._follow(attempts, deadline)) is not None:
+                        return news
+                    failure = None
+                except (OSError, Unavailable) as error:
+                    failure = error
+                self._disconnect()
+        except _Garbled as error:
+            self._disconnect()
+            raise NotThisStore(f"cannot parse the event stream: {error}") from error
+        except BaseException as error:
+            # A cancellation arrives between reads, so a stream can continue. KeyboardInterrupt can arrive anywhere.
+            if not isinstance(error, asyncio.CancelledError):
+                self._disconnect()
+            raise
+        finally:
+            failure = None  # Its traceback would keep a discarded watch alive.
+        return None
+
+    async def _ensure_stream(self, attempts: _Attempts, failure: Exception | None, deadline: float) -> None:
+        """Returns when a server has accepted the watch, or the watch has ended. Backs off after a `failure`."""
+        while self._parser is None and not self._ending.is_set():
+            if failure is not None:
+                has_time = await attempts.pause(self._client._router.runtime, self._ending)
+                if self._ending.is_set():
+                    return
+                if not has_time and not self._has_begun:
+                    raise Unavailable(f"cannot start the watch: {_reason(failure)}") from failure
             if monotonic() >= deadline:
                 raise Unavailable("cannot start the watch: no partition has a leader")
             try:
-                if (news := await self._follow(attempts, deadline)) is not None:
-                    return news
-                self._disconnect()
+                await self._connect(attempts)
+                failure = None
             except (OSError, Unavailable) as error:
                 self._disconnect()
-                has_time = await attempts.pause(self._client._router.runtime, self._ending)
-                if not has_time and not self._has_begun and not self._ending.is_set():
-                    raise Unavailable(f"cannot start the watch: {_reason(error)}") from error
-            except _Garbled as error:
-                self._disconnect()
-                raise NotThisStore(f"cannot parse the event stream: {error}") from error
-            except BaseException as error:
-                # A cancellation arrives between reads, so a stream can continue. KeyboardInterrupt can arrive anywhere.
-                if self._parser is None or not isinstance(error, asyncio.CancelledError):
-                    self._disconnect()
-                raise
-        return None
+                failure = error
 
     async def _follow(self, attempts: _Attempts, deadline: float) -> Change | Reset | None:
         """Reads from one connection. Returns None if the stream or the watch has ended, or at the deadline."""
-        if self._connection is None:
-            await self._connect(attempts)
         while (connection := self._connection) is not None and (parser := self._parser) is not None:
             for event in self._events:
                 if self._ending.is_set() or monotonic() >= deadline:
@@ -148,7 +165,7 @@ class _Watcher(ABC):
         fields = self._fields | ({} if self._position is None else {"Last-Event-ID": self._position})
         request = _Request("GET", "/watch", query=self._query, fields=fields, is_timed=False)
         try:
-            self._connection = connection = await router.pool.open(server.address, deadline)
+            self._connection = connection = await router.pool.take(server.address, deadline)
             answer = await connection.begin(request, server.fields, deadline, deadline)
         except OSError as error:
             router.report(server.address, Unavailable(f"no response from {server.address}: {_reason(error)}"))
