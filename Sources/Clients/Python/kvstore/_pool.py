@@ -62,7 +62,7 @@ class _Server:
         """Ends every wait. Without an error, the callers queue again."""
         while self.waiting:
             demand, _ = self.waiting.popitem(last=False)
-            # Raising an exception changes it, so callers cannot share one.
+            # A copy has no traceback, which would form a reference cycle with the connector.
             demand.error = copy.copy(error)
             demand.served.set()
 
@@ -129,7 +129,7 @@ class _Pool:
                 self.give_back(demand.connection)
             raise
         if demand.error is not None:
-            raise demand.error
+            raise copy.copy(demand.error)  # Again, to avoid a cycle with this frame.
         return demand.connection
 
     def _start_connector(self, address: _Address, server: _Server, identity: _Demand) -> None:
