@@ -127,6 +127,8 @@ SYSTEM = [
     system("library-imports", "Library", only="test_imports.py"),
     system("failover", "Failover"),
     system("python-client", "PythonClient"),
+    system("connections", "Connections"),
+    system("generated-client", "API", python="python"),
     system("migration", "Migration"),
     system("backup", "Backup"),
     system("locks", "Locks"),

@@ -1,7 +1,7 @@
 import Foundation
 import KVClient
 
-// Runs the Swift library for Tests/System/Failover: kv-client-driver SECONDS discover|given ADDRESS...
+// Runs the Swift library for Tests/System/Failover and Connections: kv-client-driver SECONDS discover|given ADDRESS...
 // Each input line is an operation and a key. Each output line is the result, or the kind of the error.
 // For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 
@@ -21,6 +21,13 @@ func perform(_ operation: String, _ key: String, _ store: StoreClient) async thr
             }
             return await group.reduce(into: []) { $0.append($1) }.sorted().joined(separator: " ")
         }
+    case "cancel":
+        // A get that is cancelled after 100 ms.
+        let call = Task { _ = try await store.get(key) }
+        try? await Task.sleep(for: .milliseconds(100))
+        call.cancel()
+        if case .success = await call.result { return "done" }
+        return "cancelled"
     case "ls":
         var keys: [String] = []
         for try await found in store.keys(key) { keys.append(found) }
