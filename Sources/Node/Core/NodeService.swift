@@ -115,7 +115,7 @@ public struct ListRequest: Hashable, Sendable {
     }
 }
 
-public struct WatchRequest: Sendable {
+public struct WatchRequest: Hashable, Sendable {
     /// Only keys that start with these bytes; empty means all.
     public var prefix: [UInt8]
     public var values: Bool
@@ -135,6 +135,16 @@ public struct WatchRequest: Sendable {
         self.prefix = prefix
         self.values = values
         self.after = after
+    }
+
+    /// The shortcut is not compared, because it only changes how reports are delivered.
+    public static func == (one: Self, other: Self) -> Bool {
+        one.prefix == other.prefix && one.values == other.values && one.after == other.after && one.key == other.key
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(prefix)
+        hasher.combine(after)
     }
 }
 

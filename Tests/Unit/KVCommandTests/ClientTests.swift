@@ -70,7 +70,8 @@ import Testing
     @Test(arguments: [
         (["--if", "a=1=2", "--put", "{a}=", "--incr", "{a}n=-3"], true), (["-"], true), (["file.json"], true),
         ([], false), (["--put", "a"], false), (["--put", "=1"], false), (["--incr", "a=x"], false),
-        (["--put", "a=1", "-"], false),
+        (["--put", "a=1", "-"], false), (["--put", "a=1", "--keep-ttl"], true), (["--del", "a", "--keep-ttl"], false),
+        (["--put", "a=1", "--keep-ttl", "--ttl", "5"], false),
     ])
     func `a transaction is in options or in a file`(arguments: [String], isRight: Bool) {
         #expect((try? KV.parseAsRoot(["txn"] + arguments)) is Transact == isRight, "\(arguments)")

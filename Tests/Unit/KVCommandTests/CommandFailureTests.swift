@@ -13,6 +13,15 @@ import Testing
 @Suite struct CommandFailureTests {
     private func problem(_ json: String) -> ProblemDocument? { ProblemDocument(Array(json.utf8)) }
 
+    @Test func `combined failures have one heading and each reason once`() {
+        let (first, second) = (CommandFailure(.error, "a is down"), CommandFailure(.error, "b is down"))
+        let both = CommandFailure(combining: [first, second])
+        #expect(both.message == "the request failed at every endpoint that was tried:\n  a is down\n  b is down")
+        let third = CommandFailure(.error, "c is down")
+        #expect(CommandFailure(combining: [both, third, third]).message == both.message + "\n  c is down")
+        #expect(Output.clauses(["It is down.", "start it"]) == "It is down; start it")
+    }
+
     @Test(arguments: [
         (404, "not_found", CommandFailure.Code.notFound), (412, "condition_failed", .preconditionFailed),
         (503, "no_quorum", .noQuorum), (503, "electing", .noQuorum), (503, "storage_failed", .error),

@@ -63,6 +63,10 @@ import Testing
             let both = try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":true,"ttl":5}"#)
             #expect(both.status == 400 && both.body.contains("mutually exclusive"))
             #expect(try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":1}"#).status == 400)
+            for parameter in ["keep_ttl=true", "expires_at=9"] {
+                let json = try await http.json("PUT", "/kv/a?\(parameter)", #"{"value":"v"}"#)
+                #expect(json.status == 400 && json.body.contains("Content-Type: application/octet-stream"))
+            }
             #expect(node.operations.isEmpty)
         }
     }

@@ -1,0 +1,28 @@
+import KVProtocols
+import Testing
+
+/// What becomes of a move whose new replicas run out of space.
+@Suite struct NewcomerTests {
+    private func ids(_ numbers: UInt32...) -> [NodeID] { numbers.map { NodeID($0) } }
+
+    private func move(from previous: [NodeID], to members: [NodeID], previousQuorum: Quorum) -> Membership {
+        Membership(
+            epoch: 2, members: members, previous: previous, joined: [], quorum: ReplicationPolicy.standard.quorum,
+            previousQuorum: previousQuorum)
+    }
+
+    @Test(arguments: [1, 2, 3]) func `an ordinary move is reverted, however few replicas it had`(count: Int) throws {
+        let (previous, quorum) = (Array(ids(1, 2, 3).prefix(count)), ReplicationPolicy.standard.quorum)
+        let membership = move(from: previous, to: ids(1, 4, 5), previousQuorum: quorum)
+        let next = try #require(membership.withoutNewcomers([NodeID(4)]))
+        #expect(next.members == previous && !next.isJoint && next.quorum == quorum && next.epoch == 3)
+        #expect(membership.withoutNewcomers([NodeID(1)]) == nil)
+    }
+
+    @Test func `a recovery continues with the other replicas, if one of them has the data`() throws {
+        let membership = move(from: ids(1), to: ids(1, 4, 5), previousQuorum: .recovery)
+        let next = try #require(membership.withoutNewcomers([NodeID(4)]))
+        #expect(next.members == ids(1, 5) && next.previous == ids(1) && next.previousQuorum == .recovery)
+        #expect(move(from: ids(1), to: ids(4, 5), previousQuorum: .recovery).withoutNewcomers([NodeID(4)]) == nil)
+    }
+}
