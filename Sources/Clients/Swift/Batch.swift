@@ -58,6 +58,9 @@ extension StoreClient {
     /// on one key run in the order given. When the store refuses an operation as invalid, such as one whose value is
     /// too large for the cluster, it refuses all operations of the same request.
     ///
+    /// Each 1000 operations share the client's timeout. Those that have not started by then fail as `notApplied`, or
+    /// as `unavailable` if they are gets.
+    ///
     /// Cost: a request for each 1000 operations or 2 MiB of values, and more for retries.
     /// - Throws: `StoreError` of the kind `invalid` when an operation is malformed. Nothing was done then.
     public func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {

@@ -5,15 +5,19 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Runs the operations of one batch concurrently, without a task for each. Safe from any thread, for one consumer.
+/// Runs the operations of one batch concurrently under one deadline, without a task for each. Safe from any thread, for
+/// one consumer.
 package final class BatchRun: Sendable {
     /// `answer` is `nil` for a get whose value no longer fits into the response.
     package typealias Result = (index: Int, answer: Answer?)
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
-    /// The most operations in flight.
+    /// The operations in flight, unless they are all stalled.
     static let window: Int = 64
+    /// Another window starts after this time without a result, so that an unavailable partition cannot hold up the
+    /// other keys.
+    private static let stall: Duration = .milliseconds(100)
 
     private struct State {
         /// Operations that do not follow another one and have not started.
@@ -42,7 +46,7 @@ package final class BatchRun: Sendable {
     private let operations: [Operation]
     /// For each operation, the next one on the same key. Empty if the order does not matter.
     private let successors: [Int?]
-    private let timeout: Int
+    private let deadline: BatchDeadline
     private let lease: MemoryLease
     private let onResult: ReaderBatches.Release?
     private let state: Mutex<State>
@@ -50,12 +54,12 @@ package final class BatchRun: Sendable {
     /// Starts the operations.
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
-    ///   - timeout: for each operation, in milliseconds.
+    ///   - onResult: set for a read-only token, whose share of the node is one window.
     init(
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
-        timeout: Int, lease: MemoryLease, onResult: ReaderBatches.Release?
+        deadline: BatchDeadline, lease: MemoryLease, onResult: ReaderBatches.Release?
     ) {
-        (self.node, self.operations, self.timeout, self.lease) = (node, operations, timeout, lease)
+        (self.node, self.operations, self.deadline, self.lease) = (node, operations, deadline, lease)
         self.onResult = onResult
         let (firsts, successors) = isOrdered ? Self.chains(of: operations) : (Array(operations.indices), [])
         self.successors = successors
@@ -64,6 +68,30 @@ package final class BatchRun: Sendable {
                 unstarted: firsts.dropFirst(window), ready: Array(firsts.prefix(window)), unfinished: operations.count)
         )
         submitReady()
+        // A smaller window bounds the memory for very large values.
+        if firsts.count > window, window == Self.window, onResult == nil { widenWhenStalled() }
+    }
+
+    private func widenWhenStalled() {
+        Task { [weak self, count = operations.count] in
+            var unfinished: Int? = count
+            while let before = unfinished {
+                try await Task.sleep(for: Self.stall)
+                unfinished = self?.widen(ifUnfinished: before)
+            }
+        }
+    }
+
+    /// - Returns: the number of unfinished operations; `nil` once all windows have started.
+    private func widen(ifUnfinished count: Int) -> Int? {
+        defer { submitReady() }
+        return state.locked { state in
+            if state.unfinished == count {
+                state.ready += state.unstarted.prefix(Self.window)
+                state.unstarted = state.unstarted.dropFirst(Self.window)
+            }
+            return state.unstarted.isEmpty ? nil : state.unfinished
+        }
     }
 
     private static func chains(of operations: [Operation]) -> (firsts: [Int], successors: [Int?]) {
@@ -107,14 +135,18 @@ package final class BatchRun: Sendable {
             guard !ready.isEmpty else { return }
             var started: [(id: Int, operation: Operation)] = []
             started.reserveCapacity(ready.count)
+            let timeout: Int? = deadline.millisecondsForOperation(at: .now)
             for index in ready {
                 if isFull, !operations[index].isWrite {
                     finish(index, nil)
+                } else if timeout == nil {
+                    finish(index, Answer(outcome: .refused(.timeout), leader: nil))
                 } else {
                     started.append((index, operations[index]))
                 }
             }
-            if !started.isEmpty { node.submit(started, timeoutMilliseconds: timeout) { self.finish($0, $1) } }
+            guard let timeout, !started.isEmpty else { continue }
+            node.submit(started, timeoutMilliseconds: timeout) { self.finish($0, $1) }
         }
     }
 

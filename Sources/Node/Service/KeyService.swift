@@ -154,7 +154,9 @@ public final class KeyService: Sendable {
 
     /// Starts independent operations, which run concurrently and are not atomic. Unless this throws, `started` is
     /// called once, on any thread.
-    /// - Parameter isOrdered: whether operations on the same key run one after another.
+    /// - Parameters:
+    ///   - isOrdered: whether operations on the same key run one after another.
+    ///   - timeout: in milliseconds, for all operations together. Those that have not started by then are not applied.
     package func startBatch(
         _ operations: [Operation], isOrdered: Bool, timeout: Int, as grant: Grant, lease: MemoryLease,
         started: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
@@ -168,11 +170,12 @@ public final class KeyService: Sendable {
             let longest: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
             window = min(max(1, (64 << 20) / max(1, longest)), window)
         }
+        let deadline = BatchDeadline(milliseconds: timeout, from: .now)
         readerBatches.admit(operations.count, as: grant) { [node, window] admission in
             started(
                 admission.map { release in
                     BatchRun(
-                        operations, on: node, isOrdered: isOrdered, window: window, timeout: timeout, lease: lease,
+                        operations, on: node, isOrdered: isOrdered, window: window, deadline: deadline, lease: lease,
                         onResult: release)
                 })
         }

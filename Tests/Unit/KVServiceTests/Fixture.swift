@@ -20,6 +20,8 @@ final class RecordingNode: NodeService {
         var operations: [Operation] = []
         var accesses = 0
         var hasOnePartition = false
+        /// Operations on these keys wait until their timeout, and then have an unknown outcome.
+        var stalled: Set<Key> = []
     }
 
     let name = "n1"
@@ -39,6 +41,14 @@ final class RecordingNode: NodeService {
     }
 
     func submit(_ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void) {
+        if let key = operation.key, state.withLock({ $0.stalled.contains(key) }) {
+            state.withLock { $0.operations.append(operation) }
+            Task {
+                try await Task.sleep(for: .milliseconds(timeoutMilliseconds))
+                completion(Answer(outcome: .unknown(acked: 0, required: 2), leader: nil))
+            }
+            return
+        }
         let outcome = state.withLock {
             $0.accesses += 1
             $0.operations.append(operation)

@@ -44,7 +44,7 @@ import Testing
     @Test func `a batch keeps the order of each key`() async throws {
         let fixture = Fixture()
         let batch = (0..<700).map { put("k\($0 / 10)", bytes: $0) }
-        _ = try await fixture.service.batch(batch, timeout: 1, as: .everything, lease: fixture.lease)
+        _ = try await fixture.service.batch(batch, timeout: 60_000, as: .everything, lease: fixture.lease)
         #expect(Dictionary(grouping: fixture.operations, by: \.key) == Dictionary(grouping: batch, by: \.key))
     }
 
@@ -52,7 +52,7 @@ import Testing
         let fixture = Fixture(.init(outcomes: [.value(record(bytes: 2 << 20))]))
         let get = Operation.get(key("a"))
         let answers = try await fixture.service.batch(
-            [get, get, get, put("a")], timeout: 1, as: .everything, lease: fixture.lease)
+            [get, get, get, put("a")], timeout: 60_000, as: .everything, lease: fixture.lease)
         #expect(answers.map { $0 != nil } == [true, true, false, true])
         #expect(fixture.operations == [get, get, put("a")])
     }

@@ -77,7 +77,7 @@ func expectError(
 
     @Test func `an invalid batch runs none of its operations`() async throws {
         func run(_ batch: [Operation]) async throws {
-            _ = try await fixture.service.batch(batch, timeout: 1, as: jobs, lease: fixture.lease)
+            _ = try await fixture.service.batch(batch, timeout: 60_000, as: jobs, lease: fixture.lease)
         }
         await expectError(.forbidden) { try await run([put("jobs/1"), put("z")]) }
         await expectError(.badParameter) { try await run(Array(repeating: put("jobs/1"), count: 1_001)) }

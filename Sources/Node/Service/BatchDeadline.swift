@@ -1,0 +1,16 @@
+/// The time that all operations of a batch share.
+struct BatchDeadline: Sendable {
+    private let end: ContinuousClock.Instant
+    /// A write that starts later than this would probably end with an unknown outcome.
+    private let lastStart: ContinuousClock.Instant
+
+    init(milliseconds: Int, from now: ContinuousClock.Instant) {
+        end = now + .milliseconds(milliseconds)
+        lastStart = end - min(.milliseconds(milliseconds) / 10, .milliseconds(100))
+    }
+
+    /// The timeout of an operation that starts now; `nil` if it is too late for one.
+    func millisecondsForOperation(at now: ContinuousClock.Instant) -> Int? {
+        now < lastStart ? Int(((end - now) / .milliseconds(1)).rounded(.up)) : nil
+    }
+}
