@@ -2,11 +2,7 @@
 import CLMDB
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 extension LMDBEnvironment {
     private static let newFileName = ".backend-new.mdb"
@@ -71,6 +67,7 @@ extension LMDBEnvironment {
         defer { mdb_env_close(handle) }
         try LMDBError.check(mdb_env_set_mapsize(handle, mapSize))
         try LMDBError.check(mdb_env_open(handle, file, UInt32(MDB_NOSUBDIR | MDB_NOLOCK), 0o600))
+        try LMDBGuard.closeOnExec(handle)
         var descriptor: mdb_filehandle_t = -1
         try LMDBError.check(mdb_env_get_fd(handle, &descriptor))
         guard fsync(descriptor) == 0 else { throw LMDBError(code: errno) }

@@ -2,11 +2,7 @@
 import CFaults
 import CLMDB
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Makes calls of LMDB return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
 enum LMDBGuard {
@@ -24,8 +20,16 @@ enum LMDBGuard {
         var status = stat()
         if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 { throw .torn }
         try LMDBError.check(code)
+        try closeOnExec(environment)
         // LMDB downgrades its lock at the end of the call, so a table that was detached during it is not protected.
         guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }
+    }
+
+    /// Keeps child processes from inheriting the data file, which LMDB opens without close-on-exec.
+    static func closeOnExec(_ environment: OpaquePointer?) throws(LMDBError) {
+        var file: mdb_filehandle_t = -1
+        try LMDBError.check(mdb_env_get_fd(environment, &file))
+        guard fcntl(file, F_SETFD, FD_CLOEXEC) == 0 else { throw LMDBError(code: errno) }
     }
 
     /// Whether these bytes of the map can be read now. They stay in memory long enough to be copied, unless the system

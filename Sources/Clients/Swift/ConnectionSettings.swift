@@ -1,10 +1,8 @@
 package import AsyncHTTPClient
+internal import Glibc
+internal import KVSecurity
 package import NIOCore
 package import NIOSSL
-
-#if canImport(Glibc)
-internal import Glibc
-#endif
 
 /// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create theirs here.
 package struct ConnectionSettings: Sendable {
@@ -40,15 +38,15 @@ package struct ConnectionSettings: Sendable {
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
         if !traces { configuration.tracing.tracer = nil }
-        #if canImport(Glibc)
-        if let deliveryTimeout {
-            let milliseconds: Int = Int(deliveryTimeout.nanoseconds / 1_000_000)
-            // Despite its name, this is the library's only way to set a socket option.
-            configuration.http1_1ConnectionDebugInitializer = { channel in
-                channel.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), value: milliseconds)
+        let milliseconds: Int? = deliveryTimeout.map { Int($0.nanoseconds / 1_000_000) }
+        // Despite its name, this is the library's only way to reach a socket.
+        configuration.http1_1ConnectionDebugInitializer = { channel in
+            channel.closingOnExec().flatMap {
+                guard let milliseconds else { return channel.eventLoop.makeSucceededVoidFuture() }
+                let option = NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)
+                return channel.setOption(.tcpOption(option), value: milliseconds)
             }
         }
-        #endif
         return HTTPClient(eventLoopGroup: group, configuration: configuration)
     }
 }

@@ -20,6 +20,7 @@ extension PeerHub {
         let binding = ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { $0.closingOnExec() }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { channel in self.prepare(channel, role: .accepted) }
             .bind(host: host, port: port)
@@ -44,6 +45,7 @@ extension PeerHub {
     /// Adds a connection's handler to a new channel. Refuses unidentified connections beyond the limit, and all during
     /// shutdown.
     func prepare(_ channel: any Channel, role: PeerConnection.Role) -> EventLoopFuture<Void> {
+        channel.closeOnExec()
         let isStranger = role == .accepted
         guard phase == .running,
             !isStranger

@@ -56,12 +56,14 @@ package struct RedisServer: Service {
         ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 4_096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { $0.closingOnExec() }
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(.maxMessagesPerRead, value: 4)
             .childChannelInitializer { [certificates] channel in
                 channel.eventLoop.makeCompletedFuture {
+                    channel.closeOnExec()
                     let pipeline = channel.pipeline.syncOperations
                     if let certificates { try pipeline.addHandlers(PlaintextGuard(), certificates.httpHandler()) }
                     try pipeline.addHandler(Connection(listener.value))

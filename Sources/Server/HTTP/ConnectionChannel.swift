@@ -25,6 +25,7 @@ struct ConnectionChannel: ServerChildChannel {
     /// Serving begins here and not in `handle`: a server that stops drops connections that it has accepted and not
     /// handled yet, and dropping one that nobody serves would end the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
+        channel.closeOnExec()
         common.windingDown.socketOpened()
         channel.closeFuture.whenComplete { [common] _ in common.windingDown.socketClosed() }
         if let certificates = common.security.certificates {

@@ -79,6 +79,7 @@ package struct HTTPServer: Service {
             eventLoopGroup: eventLoopGroup, logger: quiet,
             responder: { request, writer, channel in try await answer(request, writer, channel) },
             onServerRunning: { channel in
+                channel.eventLoop.execute { channel.closeOnExec() }
                 LastCalls.take(whenCloses: channel, common)
                 await onBound(channel.localAddress?.port ?? port)
             })

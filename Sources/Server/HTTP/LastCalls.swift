@@ -46,6 +46,7 @@ enum LastCalls {
                 if errno == EINTR || errno == ECONNABORTED { continue }
                 break  // the socket does not block, so no client is left
             }
+            _ = fcntl(client, F_SETFD, FD_CLOEXEC)
             clients.append(client)
         }
         close(listener)

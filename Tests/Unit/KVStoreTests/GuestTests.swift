@@ -216,6 +216,31 @@ import Testing
         }
     }
 
+    @Test func `a child process would inherit no socket or file of a node`() async throws {
+        /// The targets of the descriptors that stay open across an exec.
+        func inherited() throws -> Set<String> {
+            let names = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")
+            return Set(
+                names.filter { fcntl(Int32($0)!, F_GETFD) == 0 }.compactMap {
+                    try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)")
+                })
+        }
+        let before = try inherited().union(["anon_inode:[eventpoll]"])
+        try await withTestCluster(backend: {
+            $0.hasSuffix("1") ? .lmdb($0) : $0.hasSuffix("2") ? .sqlite($0) : .file($0)
+        }) { cluster in
+            try await cluster.store.withTimeout(.seconds(60)).put("key", "value")
+            var events = cluster.store.watch().makeAsyncIterator()
+            #expect(try await events.next() == .reset)
+            // A socket has the flag only from just after its creation.
+            try await eventually {
+                let leaked = try inherited().subtracting(before)
+                guard leaked.isEmpty else { throw TestFailure(what: "\(leaked)") }
+                return true
+            }
+        }
+    }
+
     @Test func `a test cluster leaves no thread, descriptor or file, even after an error`() async throws {
         func resources() throws -> [String] {
             let files = FileManager.default
