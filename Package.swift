@@ -10,7 +10,7 @@ let storeFix = ["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"]
 let common: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-    .unsafeFlags(storeFix, .when(platforms: [.linux], configuration: .release)),
+    .unsafeFlags(storeFix, .when(configuration: .release)),
 ]
 
 let strict: [SwiftSetting] = common + [.enableUpcomingFeature("InternalImportsByDefault")]
@@ -89,7 +89,6 @@ let argumentParser: Target.Dependency = .product(name: "ArgumentParser", package
 
 let package = Package(
     name: "kvstore",
-    platforms: [.macOS(.v15)],
     products: [
         .executable(name: "kv", targets: ["kv"]),
         .executable(name: "kv-sim", targets: ["kv-sim"]),
@@ -143,10 +142,10 @@ let package = Package(
         // Backends
         .systemLibrary(
             name: "CSQLite", path: "Sources/Backends/CSQLite", pkgConfig: "sqlite3",
-            providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite3"])]),
+            providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(
             name: "CLMDB", path: "Sources/Backends/CLMDB", pkgConfig: "lmdb",
-            providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]),
+            providers: [.apt(["liblmdb-dev"])]),
         .target(name: "CFaults", path: "Sources/Backends/CFaults"),
         room("KVMemoryBackend", "Backends/Memory", ["KVProtocols"]),
         .systemLibrary(name: "CFileSystem", path: "Sources/Backends/CFileSystem"),

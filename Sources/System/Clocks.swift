@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// The clocks of the operating system. Timeouts use the monotonic clock; only expiry uses wall-clock time.
 package enum Clocks {

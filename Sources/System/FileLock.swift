@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 import KVProtocols
 
 /// A file locked with `flock` that contains the holder's process id.

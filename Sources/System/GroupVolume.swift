@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Recognizes a volume that a process can use through one of its groups, as with `fsGroup` in Kubernetes.
 ///

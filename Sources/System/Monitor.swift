@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// State shared between threads, behind a mutex and a condition variable: every change wakes the waiting threads.
 ///
@@ -17,15 +13,11 @@ package final class Monitor<State>: @unchecked Sendable {
     package init(_ state: sending State) {
         self.state = state
         pthread_mutex_init(mutex, nil)
-        #if canImport(Glibc)
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
         pthread_cond_init(changed, &attributes)
         pthread_condattr_destroy(&attributes)
-        #else
-        pthread_cond_init(changed, nil)
-        #endif
     }
 
     deinit {
@@ -81,13 +73,8 @@ package final class Monitor<State>: @unchecked Sendable {
     private func waitForChange(_ duration: Duration) {
         let (seconds, attoseconds) = duration.components
         let nanoseconds = Int(attoseconds / 1_000_000_000)
-        #if canImport(Glibc)
         let sum = Int(Clocks.monotonicNanoseconds()) + nanoseconds
         var until = timespec(tv_sec: Int(seconds) + sum / 1_000_000_000, tv_nsec: sum % 1_000_000_000)
         pthread_cond_timedwait(changed, mutex, &until)
-        #else
-        var interval = timespec(tv_sec: Int(seconds), tv_nsec: nanoseconds)
-        pthread_cond_timedwait_relative_np(changed, mutex, &interval)
-        #endif
     }
 }

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 import KVProtocols
 
 /// The storage's system calls, with their errors as `StorageError`.
@@ -45,11 +41,7 @@ package enum Posix {
 
     /// An error here has no consequences: everything that had to be durable was synced before.
     package static func close(_ descriptor: Int32) -> Int32 {
-        #if canImport(Glibc)
-        return Glibc.close(descriptor)
-        #else
-        return Darwin.close(descriptor)
-        #endif
+        Glibc.close(descriptor)
     }
 
     /// Makes the entries of a folder durable: new, renamed and removed names.
@@ -61,21 +53,13 @@ package enum Posix {
 
     /// Makes the content of a file durable.
     static func syncContent(_ descriptor: Int32) -> Int32 {
-        #if canImport(Glibc)
-        return fdatasync(descriptor)
-        #else
-        return fcntl(descriptor, F_FULLFSYNC)
-        #endif
+        fdatasync(descriptor)
     }
 
     /// Reserves space for a file, so that a lack of it shows here and not in the middle of a frame. Returns 0 or the
     /// error number.
     static func allocate(_ descriptor: Int32, length: Int) -> Int32 {
-        #if canImport(Glibc)
-        return posix_fallocate(descriptor, 0, off_t(length))
-        #else
-        return ftruncate(descriptor, off_t(length)) == 0 ? 0 : errno
-        #endif
+        posix_fallocate(descriptor, 0, off_t(length))
     }
 
     /// Reads from `offset` until `buffer` is full or the file ends; returns the number of bytes.
@@ -94,11 +78,7 @@ package enum Posix {
     }
 
     private static func posixOpen(_ path: String, _ flags: Int32, _ mode: mode_t) -> Int32 {
-        #if canImport(Glibc)
-        return Glibc.open(path, flags, mode)
-        #else
-        return Darwin.open(path, flags, mode)
-        #endif
+        Glibc.open(path, flags, mode)
     }
 
     private static func name(of number: Int32) -> String {

@@ -1,11 +1,5 @@
-#if os(Linux)
 import CFileSystem
-#endif
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 import KVProtocols
 
 /// The machine's own file system.
@@ -77,11 +71,7 @@ package struct SystemDisk: StorageDisk {
     }
 
     package func rename(_ path: String, to new: String) throws(StorageError) {
-        #if canImport(Glibc)
         let result = Glibc.rename(path, new)
-        #else
-        let result = Darwin.rename(path, new)
-        #endif
         guard result == 0 else { throw Posix.error("rename the file", path: path) }
     }
 
@@ -155,14 +145,10 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
     }
 
     func free(from offset: Int) -> Bool {
-        #if os(Linux)
         // Frees only whole blocks, so that the block with the last frame stays.
         let start = (offset + 4095) & ~4095
         return start < length
             && fallocate(descriptor, Int32(KV_FALLOC_HOLE), off_t(start), off_t(length - start)) == 0
-        #else
-        return false
-        #endif
     }
 
     func copyPermissions(of other: String) throws(StorageError) {

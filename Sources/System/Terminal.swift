@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Standard output and standard error.
 package enum Terminal {
@@ -63,11 +59,7 @@ package enum Terminal {
             var rest = UnsafeRawBufferPointer(buffer)[...]
             while !rest.isEmpty {
                 let slice = UnsafeRawBufferPointer(rebasing: rest)
-                #if canImport(Glibc)
                 let count = Glibc.write(descriptor, slice.baseAddress, slice.count)
-                #else
-                let count = Darwin.write(descriptor, slice.baseAddress, slice.count)
-                #endif
                 if count < 0, errno == EINTR { continue }
                 if count < 0, errno == EAGAIN {
                     var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 import KVProtocols
 
 /// One thread of the operating system, for calls that block, such as the journal's. Never one of Swift's
@@ -35,17 +31,11 @@ package final class WorkerThread: @unchecked Sendable {
                 WorkerThread.nameCaller(name)
                 run()
             })
-        #if canImport(Glibc)
         var thread = pthread_t()
-        #else
-        var thread: pthread_t?
-        #endif
         let result = pthread_create(
             &thread, &attributes,
             { argument in
-                #if canImport(Glibc)
                 guard let argument else { return nil }
-                #endif
                 Unmanaged<Body>.fromOpaque(argument).takeRetainedValue().run()
                 return nil
             }, body.toOpaque())
@@ -63,12 +53,10 @@ package final class WorkerThread: @unchecked Sendable {
 
     /// Names the thread in `top` and debuggers. It works as well without a name.
     private static func nameCaller(_ name: StaticString) {
-        #if canImport(Glibc)
         let descriptor = Posix.retrying { Int(open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)) }
         guard descriptor >= 0 else { return }
         _ = Posix.retrying { write(Int32(descriptor), name.utf8Start, name.utf8CodeUnitCount) }
         _ = Posix.close(Int32(descriptor))
-        #endif
     }
 
     /// Returns once the thread has ended; repeating it is harmless.

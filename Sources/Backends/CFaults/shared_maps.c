@@ -46,8 +46,6 @@ void kv_shared_map_register(const char *name, int lock_byte) {
     pthread_mutex_unlock(&lock);
 }
 
-#ifdef __linux__
-
 #ifndef MADV_POPULATE_WRITE
 #define MADV_POPULATE_WRITE 23
 #endif
@@ -138,12 +136,3 @@ bool kv_shared_map_rescue(void *address) {
     atomic_flag_clear(&busy);
     return result;
 }
-
-#else
-
-bool kv_shared_map_rescue(void *address) {
-    (void)address;
-    return false;
-}
-
-#endif

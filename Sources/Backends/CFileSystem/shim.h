@@ -1,5 +1,4 @@
 // Calls of Linux that Swift's Glibc module leaves out.
-#if defined(__linux__)
 #include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/types.h>
@@ -29,4 +28,3 @@ static inline void kv_create_files_as(uid_t user, gid_t group) {
     setfsuid(user);
     if (bits >= 0) prctl(PR_SET_SECUREBITS, bits, 0, 0, 0);
 }
-#endif

@@ -4,26 +4,19 @@
 #include <stddef.h>
 #include <unistd.h>
 
-#ifdef __linux__
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <sys/ioctl.h>
 #include <sys/vfs.h>
-#endif
 
 /// Empties a file that btrfs writes to a new place with every change, and has it written in place from here on. Returns whether it did.
 static inline int kv_write_in_place(int file) {
-#ifdef __linux__
     struct statfs disk;
     int flags = 0;
     if (fstatfs(file, &disk) || disk.f_type != BTRFS_SUPER_MAGIC) return 0;
     if (ioctl(file, FS_IOC_GETFLAGS, &flags) || flags & FS_NOCOW_FL || ftruncate(file, 0)) return 0;
     flags |= FS_NOCOW_FL;
     return !ioctl(file, FS_IOC_SETFLAGS, &flags);
-#else
-    (void)file;
-    return 0;
-#endif
 }
 
 /// Asks for the first kibibyte of `bytes` from memory, all lines at once: whoever reads them soon waits once, not for one line after

@@ -8,7 +8,7 @@
 // writing there is a SIGBUS, which ends the process. A connection that writes asks the system for the room here instead.
 
 /// From Linux 5.14 on (madvise(2)): makes memory writable, and fails where writing would be a SIGBUS.
-#if defined(__linux__) && !defined(MADV_POPULATE_WRITE)
+#if !defined(MADV_POPULATE_WRITE)
 #define MADV_POPULATE_WRITE 23
 #endif
 
@@ -22,12 +22,10 @@ static int kv_map_index(sqlite3_file *file, int region, int size, int extends, v
     const struct kv_index_methods *index = (const struct kv_index_methods *)file->pMethods;
     int code = index->original->xShmMap(file, region, size, extends, place);
     if (code != SQLITE_OK || !*place) return code;
-#ifdef __linux__
     if (madvise((void *)*place, (size_t)size, MADV_POPULATE_WRITE) && errno == EFAULT) {
         *place = NULL;
         return SQLITE_IOERR_SHMSIZE;
     }
-#endif
     return SQLITE_OK;
 }
 

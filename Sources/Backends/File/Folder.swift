@@ -1,14 +1,6 @@
-import KVProtocols
-
-#if os(Linux)
 import CFileSystem
-#endif
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// An open directory. All files are reached through its descriptor and one plain name, never through a path or a
 /// symbolic link. It is closed when the last user releases it, so that a reader never meets a reused descriptor.
@@ -40,14 +32,10 @@ final class Folder: Sendable {
     func file(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile? {
         // O_NONBLOCK: opening a named pipe must not wait.
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
-        #if os(Linux)
         // O_NOATIME: otherwise the first read after a write updates the access time, which waits for a commit of the
         // file system's journal.
         var file = openat(descriptor, name, flags | Int32(KV_O_NOATIME))
         if file < 0, errno == EPERM { file = openat(descriptor, name, flags) }
-        #else
-        let file = openat(descriptor, name, flags)
-        #endif
         if file >= 0 { return OpenFile(descriptor: file, path: path) }
         let code = errno
         if code == ENOENT { return nil }
@@ -94,13 +82,9 @@ final class Folder: Sendable {
     }
 
     /// Exchanges the names of two files atomically.
-    /// - Returns: `false` when the system can't do that, and nothing was done.
+    /// - Returns: `false` when the file system can't do that, and nothing was done.
     func exchange(_ name: UnsafePointer<CChar>, with other: Folder, _ otherName: UnsafePointer<CChar>) -> Bool {
-        #if os(Linux)
         renameat2(descriptor, name, other.descriptor, otherName, UInt32(KV_RENAME_EXCHANGE)) == 0
-        #else
-        false
-        #endif
     }
 
     /// Moves a file into `target`, replacing the one there.
@@ -139,18 +123,13 @@ final class Folder: Sendable {
     /// opened or since the last call.
     /// - Returns: the error number; 0 for success; `nil` where the system has no call that reports errors reliably.
     func syncFileSystem() -> Int32? {
-        #if os(Linux)
         guard Folder.syncReportsErrors else { return nil }
         while syncfs(descriptor) != 0 {
             if errno != EINTR { return errno }
         }
         return 0
-        #else
-        return nil
-        #endif
     }
 
-    #if os(Linux)
     /// Whether syncfs(2) reports errors of single files, which Linux before 5.8 doesn't.
     private static let syncReportsErrors: Bool = {
         var system = utsname()
@@ -159,7 +138,6 @@ final class Folder: Sendable {
         let numbers = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
         return numbers.count == 2 && (numbers[0], numbers[1]) >= (5, 8)
     }()
-    #endif
 
     /// The space that a file takes on the disk; 0 when it is missing.
     func size(of name: String) -> UInt64 {

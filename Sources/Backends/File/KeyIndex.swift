@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// The keys of one partition in ascending order, each with the place of its record: a list of chunks that hold their
 /// keys' bytes in one array, so that a key costs its own length and about 5 bytes.

@@ -1,13 +1,6 @@
-import KVProtocols
-
-#if os(Linux)
 import CFileSystem
-#endif
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// An open regular file; closed when it goes out of scope.
 struct OpenFile: ~Copyable {
@@ -77,11 +70,7 @@ struct OpenFile: ~Copyable {
     }
 
     private static func read(_ descriptor: Int32, _ buffer: UnsafeMutableRawBufferPointer) -> Int {
-        #if canImport(Glibc)
         Glibc.read(descriptor, buffer.baseAddress, buffer.count)
-        #else
-        Darwin.read(descriptor, buffer.baseAddress, buffer.count)
-        #endif
     }
 
     /// Appends all of `bytes`.
@@ -103,22 +92,14 @@ struct OpenFile: ~Copyable {
     }
 
     private static func write(_ descriptor: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
-        #if canImport(Glibc)
         Glibc.write(descriptor, bytes.baseAddress, bytes.count)
-        #else
-        Darwin.write(descriptor, bytes.baseAddress, bytes.count)
-        #endif
     }
 
     /// The bytes of an extended attribute of at most `limit` bytes; `nil` when there is none.
     func attribute(_ name: String, limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, filled in
-            #if canImport(Glibc)
             let got = fgetxattr(descriptor, name, buffer.baseAddress, limit)
-            #else
-            let got = fgetxattr(descriptor, name, buffer.baseAddress, limit, 0, 0)
-            #endif
             if got >= 0 { filled = got } else { code = errno }
         }
         if code == 0 { return bytes }
@@ -131,11 +112,7 @@ struct OpenFile: ~Copyable {
         try withUnsafeTemporaryAllocation(
             byteCount: RecordHeader.length, alignment: 8
         ) { buffer throws(StorageError) in
-            #if canImport(Glibc)
             let got = fgetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count)
-            #else
-            let got = fgetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count, 0, 0)
-            #endif
             if got == buffer.count { return RecordHeader(UnsafeRawBufferPointer(buffer)) }
             if got >= 0 || OpenFile.saysNone(errno) { return nil }
             throw .system(errno, "cannot read an extended attribute", path: path)
@@ -144,11 +121,7 @@ struct OpenFile: ~Copyable {
 
     /// Whether the error of reading an attribute means that there is none, or one too long to be the engine's.
     private static func saysNone(_ code: Int32) -> Bool {
-        #if canImport(Glibc)
         code == ENODATA || code == ERANGE
-        #else
-        code == ENOATTR || code == ERANGE
-        #endif
     }
 
     func setHeader(_ header: RecordHeader) throws(StorageError) {
@@ -156,30 +129,20 @@ struct OpenFile: ~Copyable {
             byteCount: RecordHeader.length, alignment: 8
         ) { buffer throws(StorageError) in
             header.write(to: buffer)
-            #if canImport(Glibc)
             let result = fsetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count, 0)
-            #else
-            let result = fsetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count, 0, 0)
-            #endif
             guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
         }
     }
 
     func setAttribute(_ name: String, _ bytes: [UInt8]) throws(StorageError) {
-        #if canImport(Glibc)
         let result = fsetxattr(descriptor, name, bytes, bytes.count, 0)
-        #else
-        let result = fsetxattr(descriptor, name, bytes, bytes.count, 0, 0)
-        #endif
         guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
     }
 
     /// Asks the kernel to start writing, without waiting. When many files are to be synced, the first `sync` then
     /// carries the journal's commit for all of them. Only a hint: `sync` alone decides and reports.
     func startWriting() {
-        #if os(Linux)
         _ = sync_file_range(descriptor, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
-        #endif
     }
 
     /// Makes content, attributes and length durable.
@@ -188,9 +151,6 @@ struct OpenFile: ~Copyable {
 
     /// fsync that reaches the medium.
     static func sync(_ descriptor: Int32) -> Int32 {
-        #if canImport(Darwin)
-        if fcntl(descriptor, F_FULLFSYNC) == 0 { return 0 }
-        #endif
         while fsync(descriptor) != 0 {
             // An interrupted call did nothing: this is the only failure that says nothing about the data.
             if errno != EINTR { return errno }

@@ -2,11 +2,7 @@
 import CLMDB
 public import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Stores records in one LMDB environment. This is the fastest engine for reads, which come from the page cache without
 /// a system call.

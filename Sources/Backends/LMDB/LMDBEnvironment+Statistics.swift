@@ -2,11 +2,7 @@
 import CLMDB
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 extension LMDBEnvironment {
     /// The database in which LMDB lists free pages.

@@ -3,11 +3,7 @@ import CLMDB
 import KVProtocols
 import Synchronization
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 extension LMDBEnvironment {
     /// Runs `body` in a write transaction and commits it; when the map is full, grows the map and runs `body` again.
@@ -101,16 +97,12 @@ extension LMDBEnvironment {
         guard mdb_env_get_fd(environment, &file) == MDB_SUCCESS, fstatvfs(file, &disk) == 0 else { return nil }
         let free: UInt64 = FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
         if free < LMDBEnvironment.hardlyAnySpace { return LMDBError(code: ENOSPC) }
-        #if canImport(Glibc)
         // The file system's figures include neither quotas nor file size limits. Anything that this adds to the file is
         // overwritten later.
         var status = stat()
         guard fstat(file, &status) == 0 else { return nil }
         let result = LMDBError(code: posix_fallocate(file, status.st_size, off_t(LMDBEnvironment.hardlyAnySpace)))
         return result.isDiskFull ? result : nil
-        #else
-        return nil
-        #endif
     }
 
     private func canBegin(_ environment: OpaquePointer) -> Bool {

@@ -3,11 +3,7 @@ import CLMDB
 import KVProtocols
 import Synchronization
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// An open environment: read transactions from a small pool, one write transaction at a time, a map that grows.
 ///
@@ -190,11 +186,7 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     /// A number that differs between most threads. Thread descriptors are at least a page apart.
     private static var threadNumber: Int {
-        #if canImport(Glibc)
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
-        #else
-        Int(truncatingIfNeeded: (UInt(bitPattern: pthread_self()) >> 12) &* 0x9E37_79B9 >> 16) & Int.max
-        #endif
     }
 
     @inline(__always)

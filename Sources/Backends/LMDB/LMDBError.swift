@@ -2,11 +2,7 @@
 import CLMDB
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// A return code of LMDB: 0, an `MDB_...` constant, or an errno.
 struct LMDBError: Error {

@@ -2,11 +2,7 @@
 import KVProtocols
 import Synchronization
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// The list of folders that are open in this process. A process must not open an environment twice: closing one handle
 /// would drop the file locks of the other.
@@ -53,11 +49,7 @@ struct LMDBFolder: Sendable {
     }
 
     private static func openFolder(_ path: String) -> Int32 {
-        #if canImport(Glibc)
         Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        #else
-        Darwin.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        #endif
     }
 
     private static func table(in path: String) -> Identity? {

@@ -1,11 +1,7 @@
 #if LMDB
 import CLMDB
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// A read transaction of another program, such as `mdb_copy`. Pages that it may see are not reused before it ends.
 struct LMDBForeignReader {

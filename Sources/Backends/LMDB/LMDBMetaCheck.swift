@@ -1,9 +1,5 @@
 #if LMDB
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Checks the two meta pages before LMDB sees them. It trusts their numbers: it would try to map a file that claims to
 /// be petabytes long and report a lack of memory, or silently open the older of the two states.

@@ -1,11 +1,7 @@
 #if LMDB
 import CLMDB
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Looks whether the pages of a database belong together, before it is used.
 ///

@@ -1,11 +1,6 @@
 import CPlugin
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// An engine in a shared library that is loaded and checked, but has no open store yet. It stays loaded as long as the
 /// process runs: an engine may have threads, and unmapping their code ends the process.

@@ -1,10 +1,5 @@
-public import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+public import KVProtocols
 
 /// The type `rocksdb`: a plugin that is packaged separately, and whose library is found without configuration.
 public enum RocksDBPlugin {

@@ -1,11 +1,6 @@
+import Glibc
 public import KVProtocols
 import KVSystem
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// The file `.backend-type` in a data folder: which backend it belongs to and for how many partitions it was made.
 ///

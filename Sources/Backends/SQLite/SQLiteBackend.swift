@@ -3,11 +3,7 @@ import CFaults
 public import KVProtocols
 import Synchronization
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Records in one SQLite database, `kv.sqlite3`, which the `sqlite3` shell can read while the node runs.
 ///
@@ -94,11 +90,7 @@ public final class SQLiteBackend: StorageBackend {
 
     /// A number that differs between most threads. Thread descriptors are at least a page apart.
     private static var threadNumber: Int {
-        #if canImport(Glibc)
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
-        #else
-        Int(truncatingIfNeeded: (UInt(bitPattern: pthread_self()) >> 12) &* 0x9E37_79B9 >> 16) & Int.max
-        #endif
     }
 
     /// Runs a query on the thread's own reader or another free one; when none is free, it waits for its own. A thread

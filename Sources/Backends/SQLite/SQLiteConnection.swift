@@ -2,11 +2,7 @@
 import CSQLite
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// One connection with its prepared statements.
 ///

@@ -2,11 +2,7 @@
 import CSQLite
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// An extended result code of SQLite with the connection's own message.
 struct SQLiteError: Error {

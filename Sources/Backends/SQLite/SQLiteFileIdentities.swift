@@ -1,11 +1,7 @@
 #if SQLite
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// Detects that the database or its WAL was deleted or replaced. SQLite continues to commit to such a file, but the
 /// commits are lost when the file is closed.

@@ -1,11 +1,7 @@
 #if SQLite
 import KVProtocols
 
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// The backend's own operations on SQLite's files.
 enum SQLiteFiles {

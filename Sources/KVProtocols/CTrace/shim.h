@@ -1,6 +1,5 @@
 // Tracing of one process by another. ptrace is variadic, which Swift can't call, and registers differ between
 // processors: what does lies behind the functions below.
-#if defined(__linux__)
 #include <elf.h>
 #include <errno.h>
 #include <signal.h>
@@ -243,4 +242,3 @@ static inline int32_t kv_trace_set_count(pid_t thread, uint64_t count) {
     return ENOSYS;
 #endif
 }
-#endif

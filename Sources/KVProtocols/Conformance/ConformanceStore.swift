@@ -1,10 +1,5 @@
-public import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+public import KVProtocols
 
 /// An open store in a folder of its own, with shortcuts for frequent steps. Only the thread that runs the case may use
 /// it; other threads use `backend`.

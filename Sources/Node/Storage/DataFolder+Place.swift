@@ -1,7 +1,7 @@
 import Glibc
 import KVProtocols
 
-/// The real path of a folder. People keep data behind links (`/var/lib/kv` on another disk, macOS's `/tmp`). Links
+/// The real path of a folder. People keep data behind links (`/var/lib/kv` on another disk). Links
 /// above the folder, and one in place of it, are resolved once, here. Inside a data folder no link is followed.
 extension DataFolder {
     /// The absolute path of a folder without links, whether or not the folder exists yet. A relative path is relative

@@ -1,12 +1,7 @@
 internal import FoundationEssentials
+internal import Glibc
 internal import KVProtocols
 internal import KVSystem
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// Files that nobody but their owner may read.
 enum SecretFile {
@@ -75,11 +70,7 @@ enum SecretFile {
     static func stamp(_ path: String) -> [Int64] {
         var file = stat()
         guard stat(path, &file) == 0 else { return [] }  // a file that is gone differs from one that is there
-        #if canImport(Glibc)
         let time = file.st_mtim
-        #else
-        let time = file.st_mtimespec
-        #endif
         return [
             Int64(file.st_dev), Int64(file.st_ino), Int64(file.st_size), Int64(time.tv_sec), Int64(time.tv_nsec),
             Int64(file.st_uid), Int64(file.st_gid), Int64(file.st_mode),

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// The kernel drops the signals that a container's first process does not handle, so nothing but SIGKILL would stop it.
 enum FirstProcess {

@@ -1,14 +1,11 @@
 import Foundation
+import FoundationXML
 import KVBackendBench
 import KVBackends
-import KVProtocols
 import KVMeasure
+import KVProtocols
 import KVTestSupport
 import Testing
-
-#if canImport(FoundationXML)
-import FoundationXML
-#endif
 
 @Suite struct BenchReportTests {
     /// Three contenders, one with a hostile name, in every cell of two sizes; rates are chosen, not measured.

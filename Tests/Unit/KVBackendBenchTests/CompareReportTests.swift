@@ -1,12 +1,9 @@
 import Foundation
+import FoundationXML
 import KVBackendBench
 import KVProtocols
 import KVTestSupport
 import Testing
-
-#if canImport(FoundationXML)
-import FoundationXML
-#endif
 
 @Suite struct CompareReportTests {
     private static let odd = "<b>&\"a-plugin-with-a-long-name"

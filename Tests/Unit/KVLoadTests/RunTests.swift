@@ -1,13 +1,9 @@
 import Foundation
+import FoundationXML
+@testable import KVLoad
+@testable import KVMeasure
 import Synchronization
 import Testing
-
-@testable import KVMeasure
-@testable import KVLoad
-
-#if canImport(FoundationXML)
-import FoundationXML
-#endif
 
 /// Whole runs against a server of Redis's protocol that does as it is told.
 @Suite(.timeLimit(.minutes(2))) struct RunTests {

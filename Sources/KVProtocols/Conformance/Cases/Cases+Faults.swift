@@ -14,18 +14,9 @@ extension ConformanceSuite {
         },
     ]
 
-    #if os(Linux)
     private static func sweep(_ name: String, _ kind: FaultKind) -> ConformanceCase {
         ConformanceCase(name, needs: .worker) { store in try FaultSweep(store, kind).run() }
     }
-    #else
-    private enum FaultKind { case full, cutShort, fullOnce, failedSync, descriptors, failedRead, failedRemoval }
-    private static func sweep(_ name: String, _ kind: FaultKind) -> ConformanceCase {
-        ConformanceCase(name, needs: .worker) { _ in
-            throw ConformanceSkip("system call fault injection requires Linux")
-        }
-    }
-    #endif
 }
 
 extension ConformanceStore {

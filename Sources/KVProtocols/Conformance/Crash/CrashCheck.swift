@@ -1,4 +1,3 @@
-#if os(Linux)
 import KVProtocols
 
 /// Opens the state after a power cut, and checks it against the contract.
@@ -144,4 +143,3 @@ struct CrashCheck {
         return lines.joined(separator: "\n")
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 import KVProtocols
 
 /// Traces a worker that applies a workload, and opens the possible states after power cuts.
@@ -86,7 +85,6 @@ enum TracedRun {
         init(_ value: Value) { self.value = value }
     }
 }
-#endif
 
 /// Interprets the end of a worker.
 enum WorkerOutcome {

@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import Glibc
 
@@ -65,4 +64,3 @@ struct DiskImage {
             "cannot create the disk image for a power cut: \(what) (\(path)): \(String(cString: strerror(errno)))")
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 import Glibc
 
 /// Kills a worker at one of its syncs: the next process that opens the files sees the unsynced data, which is on no
@@ -53,4 +52,3 @@ final class KillObserver: TraceObserver {
         }
     }
 }
-#endif

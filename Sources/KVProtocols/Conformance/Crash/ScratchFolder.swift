@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// A temporary folder that is removed with this object.
 final class ScratchFolder {
@@ -33,7 +28,6 @@ final class ScratchFolder {
     /// Uses a folder in memory where the system has one and the engine works there, for data that needn't survive
     /// anything; otherwise the suite's folder.
     static func inMemory(for suite: ConformanceSuite) throws -> ScratchFolder {
-        #if os(Linux)
         if access("/dev/shm", W_OK) == 0 {
             let folder = try ScratchFolder(in: "/dev/shm")
             let context = BackendContext(
@@ -47,7 +41,6 @@ final class ScratchFolder {
                 // It needs a file system of another kind.
             }
         }
-        #endif
         return try ScratchFolder(in: suite.temporaryFolder)
     }
 }

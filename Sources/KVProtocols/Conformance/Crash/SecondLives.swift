@@ -1,4 +1,3 @@
-#if os(Linux)
 import KVProtocols
 
 /// Kills a worker before a sync reaches the disk, lets another one open the files of the first, and then cuts the
@@ -85,4 +84,3 @@ struct SecondLives {
         return true
     }
 }
-#endif

@@ -1,11 +1,5 @@
-#if os(Linux)
 import CTrace
-#endif
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 extension FileTree {
     /// Copies the content of a folder into an empty one: files, folders and extended attributes.
@@ -31,7 +25,6 @@ extension FileTree {
     }
 
     private static func copyAttributes(_ source: String, _ target: Int32) throws {
-        #if os(Linux)
         var list = [UInt8](repeating: 0, count: 65_536)
         let count = list.withUnsafeMutableBytes { bytes in
             listxattr(source, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count)
@@ -43,16 +36,11 @@ extension FileTree {
             let length = getxattr(source, name, &value, value.count)
             guard length >= 0, fsetxattr(target, name, value, length, 0) == 0 else { throw failure(source) }
         }
-        #endif
     }
 
     /// Truncates a file.
     static func truncate(_ path: String, to length: Int) throws {
-        #if canImport(Glibc)
         let code = Glibc.truncate(path, off_t(length))
-        #else
-        let code = Darwin.truncate(path, off_t(length))
-        #endif
         guard code == 0 else { throw failure(path) }
     }
 

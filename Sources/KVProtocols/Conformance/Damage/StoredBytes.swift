@@ -1,10 +1,5 @@
-public import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+public import KVProtocols
 
 /// Changes bytes behind an engine's back, in files that contain a value unencoded.
 public enum StoredBytes {

@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import Glibc
 import KVProtocols
@@ -188,4 +187,3 @@ final class FaultObserver: TraceObserver {
         return !recorder.hasEntry(place.folder, place.name)
     }
 }
-#endif

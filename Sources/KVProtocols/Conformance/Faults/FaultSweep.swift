@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import KVProtocols
 
@@ -89,4 +88,3 @@ struct FaultSweep {
         return true
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 import Glibc
 import KVProtocols
 
@@ -70,4 +69,3 @@ struct HeldSyncs {
         guard observer.count > 0 else { throw ConformanceSkip("no sync of a batch was seen") }
     }
 }
-#endif

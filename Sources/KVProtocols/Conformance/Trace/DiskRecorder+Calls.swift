@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import Glibc
 
@@ -199,4 +198,3 @@ extension DiskRecorder {
         }
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import Glibc
 
@@ -136,4 +135,3 @@ final class DiskRecorder: TraceObserver {
         gap("\(path) is written through a memory map, which cannot be traced")
     }
 }
-#endif

@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 
 /// The effect of a system call on files; all calls without one are `other`.
@@ -54,4 +53,3 @@ protocol TraceObserver: AnyObject {
 extension TraceObserver {
     var holds: Bool { false }
 }
-#endif

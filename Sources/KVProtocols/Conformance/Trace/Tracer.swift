@@ -1,4 +1,3 @@
-#if os(Linux)
 import CTrace
 import Glibc
 
@@ -185,4 +184,3 @@ struct Tracee {
         return (position, Int32(truncatingIfNeeded: flags))
     }
 }
-#endif

@@ -1,10 +1,5 @@
-public import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+public import KVProtocols
 
 /// How to start a process that runs the engine under test, so that its system calls can be observed and made to fail,
 /// and so that the suite survives its end.
@@ -26,15 +21,11 @@ public struct ConformanceWorker: Sendable {
 
     /// The running program as its own worker; `nil` where its path can't be found out.
     public static var thisProgram: ConformanceWorker? {
-        #if os(Linux)
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
         guard count > 0 else { return nil }
         return ConformanceWorker(
             executable: String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self))
-        #else
-        CommandLine.arguments.first.map { ConformanceWorker(executable: $0) }
-        #endif
     }
 
     /// Does a worker's job and ends the process when the arguments ask for it; returns otherwise. Call it first in
@@ -159,11 +150,7 @@ enum Mark: Equatable {
     /// Writes the mark in one system call, so that a tracer sees it in order among the others.
     func write() {
         let bytes = Array((text + "\n").utf8)
-        #if canImport(Glibc)
         let count = Glibc.write(WorkerProcess.markDescriptor, bytes, bytes.count)
-        #else
-        let count = Darwin.write(WorkerProcess.markDescriptor, bytes, bytes.count)
-        #endif
         if count != bytes.count { abort() }
     }
 }

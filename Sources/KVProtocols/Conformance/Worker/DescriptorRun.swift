@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// Runs in the worker: opens, writes and reads with 0, 1, 2, … spare file descriptors. Errors are acceptable; wrong
 /// answers and a store that doesn't recover are not.
@@ -82,9 +77,5 @@ struct DescriptorRun {
         }
     }
 
-    #if canImport(Glibc)
     private static let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-    #else
-    private static let resource = RLIMIT_NOFILE
-    #endif
 }

@@ -1,11 +1,6 @@
+import Glibc
 import KVProtocols
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Runs in the worker: reads repeatedly, and marks each round, while another thread applies a workload.
 struct ReaderRun {

@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// Runs in the worker: opens the files of a killed one, reports what they hold, applies one more batch, and ends
 /// without closing.

@@ -1,10 +1,5 @@
-import Synchronization
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import Synchronization
 
 /// How a worker ended.
 struct WorkerEnd: CustomStringConvertible {
@@ -44,11 +39,7 @@ final class WorkerProcess {
             throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        #if canImport(Glibc)
         var actions = posix_spawn_file_actions_t()
-        #else
-        var actions: posix_spawn_file_actions_t?
-        #endif
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[0], 0)
@@ -108,21 +99,13 @@ final class WorkerProcess {
         unlink(complaints)
     }
 
-    #if canImport(Glibc)
     private static let stream = Int32(SOCK_STREAM.rawValue)
-    #else
-    private static let stream = SOCK_STREAM
-    #endif
 
     /// Lets the worker begin its job.
     func letGo() {
         var byte: UInt8 = 1
         // If the worker has already ended, the code that waits for it notices.
-        #if canImport(Glibc)
         _ = send(gate, &byte, 1, Int32(MSG_NOSIGNAL))
-        #else
-        _ = write(gate, &byte, 1)
-        #endif
     }
 
     func kill() { WorkerProcess.kill(process) }
@@ -130,11 +113,7 @@ final class WorkerProcess {
     func wait() -> WorkerEnd { WorkerProcess.wait(process) }
 
     private static func kill(_ process: pid_t) {
-        #if canImport(Glibc)
         _ = Glibc.kill(process, SIGKILL)
-        #else
-        _ = Darwin.kill(process, SIGKILL)
-        #endif
         _ = wait(process)
     }
 
