@@ -6,22 +6,25 @@ public struct Access: Sendable {
     let token: String?
     /// `nil`: the authorities that the system trusts.
     let encryption: TLSConfiguration?
+    /// The source of `encryption`, if that is a file.
+    private(set) var authority: AuthorityFile?
 
     /// For a cluster without encryption, or one whose certificate the system trusts.
     public init() { self.init(encryption: nil, token: nil) }
 
     /// - Parameters:
     ///   - token: as `kv security` printed it; `nil` for a cluster that wants none.
-    ///   - authority: the path of the cluster's `ca.crt`; `nil` for the authorities that the system trusts.
+    ///   - authority: the path of the cluster's `ca.crt`; `nil` for the authorities that the system trusts. Clients
+    ///     reload the file when it changes.
     /// - Throws: `StoreError` of the kind `invalid` when a token can't be one, or the file holds no certificate.
     public init(token: String?, authority: String? = nil) throws(StoreError) {
         if let token, !Access.isToken(token) {
             throw StoreError(.invalid, "the token is invalid: it may contain only letters, digits and . _ ~ + / - =")
         }
         do throws(SecurityError) {
-            var encryption: TLSConfiguration?
-            if let authority { encryption = try ClusterCertificates.client(authority: authority) }
-            self.init(encryption: encryption, token: token)
+            let file: AuthorityFile? = try authority.map(AuthorityFile.init)
+            self.init(encryption: file?.first, token: token)
+            self.authority = file
         } catch {
             throw StoreError(.invalid, error.description)
         }

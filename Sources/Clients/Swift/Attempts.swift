@@ -16,8 +16,8 @@ package struct Attempts: Sendable {
 
     var isRetry: Bool { next != Attempts.pauses.first }
 
-    /// Whether the call has so much of its time left that it can wait for others, and share their deadline.
-    var mayShareRequest: Bool { !isRetry && limit >= .milliseconds(500) && left >= limit * 0.95 }
+    /// Whether the call has so much time that it can wait for others.
+    var mayShareRequest: Bool { limit >= .milliseconds(500) && left >= .milliseconds(250) }
 
     /// How long the preferred server may take to respond to a probe before another is used.
     var headStart: Duration { min(.milliseconds(100), limit / 8) }

@@ -17,11 +17,20 @@ final class CallCombiner: Sendable {
         fileprivate let id: UInt64
     }
 
+    private enum Admission {
+        case alone(Slot?)
+        case queued
+        /// It is not known yet whether the server supports streamed batches.
+        case undecided
+    }
+
     private struct Lane {
         var queue: CallQueue<CombinedCall> = CallQueue()
         var headers: [(String, String)] = []
         /// Whether an empty batch has shown that the server, and any proxy in front of it, supports streamed batches.
         var isSupported: Bool = false
+        /// Whether that empty batch is in flight.
+        var isChecking: Bool = false
         /// Until then, calls are sent alone.
         var pausedUntil: ContinuousClock.Instant?
         var hasTimer: Bool = false
@@ -34,15 +43,27 @@ final class CallCombiner: Sendable {
 
     private let transport: Transport
     private let lanes: Mutex<[Destination: Lane]> = Mutex([:])
+    private let checks = ProbeWaiters()
 
     init(_ transport: Transport) { self.transport = transport }
 
-    /// Returns at once if the call should send its own request.
-    /// - Parameter makeCall: returns `nil` if the call cannot be combined.
+    /// - Parameters:
+    ///   - patience: how long the call may wait to learn whether the server supports streamed batches.
+    ///   - makeCall: returns `nil` if the call cannot be combined.
     func submit(
-        to destination: Destination, headers: [(String, String)], _ makeCall: () throws(StoreError) -> CombinedCall?
+        to destination: Destination, headers: [(String, String)], patience: Duration,
+        _ makeCall: () throws(StoreError) -> CombinedCall?
     ) async throws(StoreError) -> CombinedCall.Delivery {
-        if let slot = admitAlone(to: destination, headers: headers) { return .alone(slot) }
+        var admission: Admission = admit(to: destination, headers: headers)
+        if case .undecided = admission {
+            await awaitSupportCheck(of: destination, limit: patience)
+            admission = admit(to: destination, headers: headers)
+        }
+        switch admission {
+        case .alone(let slot): return .alone(slot)
+        case .undecided: return .alone(nil)
+        case .queued: break
+        }
         guard let call = try makeCall() else { return .alone(nil) }
         return await call.wait {
             advance(destination) { lane in
@@ -54,21 +75,35 @@ final class CallCombiner: Sendable {
 
     func release(_ slot: Slot) { advance(slot.destination) { $0.queue.finish(slot.id) } }
 
-    /// `nil` if the call should wait for others.
-    private func admitAlone(to destination: Destination, headers: [(String, String)]) -> Slot?? {
+    /// Starts the check for streamed batches when the first call could use one.
+    private func admit(to destination: Destination, headers: [(String, String)]) -> Admission {
         let now: ContinuousClock.Instant = .now
-        let (admission, probes): (Slot??, Bool) = lanes.locked { lanes in
-            func admit(to lane: inout Lane) -> (Slot??, Bool) {
-                if let until = lane.pausedUntil, now < until { return (.some(nil), false) }
-                if let id = lane.queue.startAlone(at: now) { return (Slot(destination: destination, id: id), false) }
-                guard !lane.isSupported else { return (nil, false) }
-                lane.pausedUntil = now + Self.unsupportedPause
-                return (.some(nil), true)
+        let (admission, startsCheck): (Admission, Bool) = lanes.locked { lanes in
+            func admit(to lane: inout Lane) -> (Admission, Bool) {
+                if lane.isChecking { return (.undecided, false) }
+                if let until = lane.pausedUntil, now < until { return (.alone(nil), false) }
+                if let id = lane.queue.startAlone(at: now) {
+                    return (.alone(Slot(destination: destination, id: id)), false)
+                }
+                guard !lane.isSupported else { return (.queued, false) }
+                lane.isChecking = true
+                return (.undecided, true)
             }
             return admit(to: &lanes[destination, default: Lane()])
         }
-        if probes { send([], to: destination, headers: headers, in: nil) }
+        if startsCheck { send([], to: destination, headers: headers, in: nil) }
         return admission
+    }
+
+    /// Waits while the server is checked for streamed batches, so that a client's first burst does not open a
+    /// connection for each call.
+    private func awaitSupportCheck(of destination: Destination, limit: Duration) async {
+        let deadline: ContinuousClock.Instant = .now + limit
+        while !Task.isCancelled, ContinuousClock.now < deadline {
+            let seen: UInt64 = checks.finished
+            guard lanes.locked({ $0[destination]?.isChecking == true }) else { return }
+            await checks.wait(after: seen, limit: .milliseconds(50))
+        }
     }
 
     /// Changes a lane, and sends the calls that may leave now.
@@ -94,7 +129,9 @@ final class CallCombiner: Sendable {
         if request.calls.count == 1 {
             if !request.calls[0].deliver(.alone(slot)) { release(slot) }
         } else {
-            send(request.calls.filter { $0.markSent() }, to: destination, headers: headers, in: slot)
+            let requests: [[CombinedCall]] = CombinedCall.requests(for: request.calls.filter { $0.markSent() }, at: now)
+            for calls in requests { send(calls, to: destination, headers: headers, in: slot) }
+            if requests.isEmpty { release(slot) }
         }
     }
 
@@ -104,7 +141,7 @@ final class CallCombiner: Sendable {
             let batch = StreamedBatch(calls, to: destination.address)
             let verdict: StreamedBatch.Verdict = await batch.send(over: transport, headers: headers)
             advance(destination) { lane in
-                if let slot { lane.queue.finish(slot.id) }
+                if let slot { lane.queue.finish(slot.id) } else { lane.isChecking = false }
                 switch verdict {
                 case .worked where slot == nil: (lane.isSupported, lane.pausedUntil) = (true, nil)
                 case .worked: break
@@ -112,6 +149,7 @@ final class CallCombiner: Sendable {
                 case .unsupported: (lane.isSupported, lane.pausedUntil) = (false, .now + Self.unsupportedPause)
                 }
             }
+            if slot == nil { checks.wakeAll() }
         }
     }
 }

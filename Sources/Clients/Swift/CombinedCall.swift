@@ -63,6 +63,27 @@ final class CombinedCall: Sendable {
         (self.operation, self.json, self.deadlines) = (operation, json.finishBytes(), deadlines)
     }
 
+    /// Divides calls into requests. One has the earliest deadlines of its calls, which costs none of them more than a
+    /// twentieth of its time.
+    static func requests(for calls: [CombinedCall], at now: ContinuousClock.Instant) -> [[CombinedCall]] {
+        var requests: [[CombinedCall]] = []
+        for call in calls {
+            if let index = requests.firstIndex(where: { call.hasDeadlines(near: $0[0], at: now) }) {
+                requests[index].append(call)
+            } else {
+                requests.append([call])
+            }
+        }
+        return requests
+    }
+
+    private func hasDeadlines(near other: CombinedCall, at now: ContinuousClock.Instant) -> Bool {
+        func isNear(_ one: ContinuousClock.Instant, _ other: ContinuousClock.Instant) -> Bool {
+            (max(one, other) - min(one, other)) * 40 <= min(one, other) - now
+        }
+        return isNear(deadlines.server, other.deadlines.server) && isNear(deadlines.client, other.deadlines.client)
+    }
+
     /// Waits for the delivery, or until the task is cancelled.
     /// - Parameter enqueue: is not called if the task is cancelled already.
     func wait(after enqueue: () -> Void) async -> Delivery {

@@ -84,7 +84,8 @@ struct HTTPConnection: StoreConnection {
     {
         guard let operation = request.operation, attempts.mayShareRequest else { return .alone(nil) }
         let destination = CallCombiner.Destination(address: server.address, isWrite: request.isWrite)
-        return try await combiner.submit(to: destination, headers: server.headers) { () throws(StoreError) in
+        return try await combiner.submit(to: destination, headers: server.headers, patience: attempts.left / 3) {
+            () throws(StoreError) in
             let due: ContinuousClock.Instant =
                 .now + attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
             return try CombinedCall(operation, deadlines: (due, request.isWrite ? attempts.deadline : due))

@@ -6,6 +6,8 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
     /// `http://host:port`, without a slash at the end.
     package let url: String
     package let isEncrypted: Bool
+    /// `nil` if the host is an IP address.
+    let hostName: String?
 
     package var description: String { url }
 
@@ -32,6 +34,8 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
         }
         url = "\(scheme)://\(rest)"
         self.isEncrypted = scheme == "https"
+        let host: Substring = rest.prefix { $0 != ":" && $0 != "/" }
+        hostName = host.hasPrefix("[") || host.allSatisfy { $0.isNumber || $0 == "." } ? nil : String(host)
     }
 
     /// Whether requests stay on this machine.

@@ -14,7 +14,8 @@ public import KVProtocols
 /// `outcomeUnknown`.
 ///
 /// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each keeps its own outcome.
-/// A lone call is sent at once, and none waits more than 10 ms for others.
+/// A lone call is sent at once, and none waits more than 10 ms for others. A client's first burst also waits for one
+/// round trip, which checks that the server supports this.
 ///
 /// Copies share connections, and any task may use them. Idle connections are closed with the last copy. A cancelled
 /// task gets an error with the code `cancelled`; a write in progress has an unknown outcome then.
@@ -56,7 +57,7 @@ public struct StoreClient: Sendable {
             }
             given.append(address)
         }
-        self.init(given, Transport(access, timeout: timeout), timeout, discoversNodes: discoversNodes)
+        self.init(given, Transport(access), timeout, discoversNodes: discoversNodes)
     }
 
     /// As above, with the addresses as separate arguments.

@@ -56,6 +56,9 @@ final class StreamedBatch: Sendable {
         let isRejected: Bool = 400..<500 ~= answer.status && !error.mayHaveHappened && !error.code.isEmpty
         for call in calls { call.deliver(isRejected ? .alone(nil) : .failure(error)) }
         let (bytes, isMalformed) = progress.locked { $0 }
+        // The store would have given each call the same temporary error, unless it lacked memory for the batch.
+        let isTemporary: Bool = error.isPassing && !["", "overloaded"].contains(error.code)
+        if answer.status >= 500, isTemporary, !calls.isEmpty { return .worked }
         if answer.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }
         guard Self.isStream(answer), bytes > 0, !isMalformed else { return .unsupported }
         return bytes > Self.largeResponseBytes ? .useless : .worked

@@ -12,13 +12,21 @@ extension HTTPClient {
     ///
     /// The client must run on a single event loop. If a request and its connection are on different ones, the response
     /// can overtake the end of the body, and AsyncHTTPClient 1.37 traps if the connection then closes.
+    /// - Parameter lastStart: when the request is withdrawn if it has no connection yet. Connecting continues.
     package func sendOnce(
-        _ request: HTTPClient.Request, until deadline: NIODeadline,
+        _ request: HTTPClient.Request, startingBy lastStart: NIODeadline? = nil, until deadline: NIODeadline,
         onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
     ) async throws(Silence) -> ServerAnswer {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
+        // The request's head is written on the same loop, so it cannot leave between the check and the withdrawal.
+        let withdrawal: Scheduled<Void>? = lastStart.map { time in
+            task.eventLoop.scheduleTask(deadline: time) {
+                if !tracker.isSent.load(ordering: .acquiring) { task.fail(reason: HTTPClientError.connectTimeout) }
+            }
+        }
+        defer { withdrawal?.cancel() }
         do {
             return try await withTaskCancellationHandler {
                 try await task.futureResult.get()

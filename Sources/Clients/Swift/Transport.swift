@@ -1,45 +1,26 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
-internal import KVSystem
+internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
-internal import Synchronization
+internal import NIOSSL
 
 /// Connections to any server of a cluster, with the credentials that it demands. Each request is sent once. The
 /// connections close with the last user.
 package final class Transport: Sendable {
     /// The longest value that a cluster may allow, as base64 in JSON, with its frame.
     package static let maximumAnswerLength = 100 << 20
-    /// The connect timeout: a running server accepts connections at once, even far away.
-    private static let connecting = TimeAmount.seconds(2)
-    /// The connections to one server. Further concurrent requests wait for a free one.
-    private static let connections = 64
-    /// The streams to one server. There are no more ports, so it is the server that rejects a stream, with a reason.
-    private static let streamsOfServer = 65_535
+    /// The longest wait of a request for a connection. A running server accepts one immediately, even far away, so
+    /// another server is then the better choice.
+    private static let connecting: Duration = .seconds(2)
 
     package let access: Access
-    private let requests: HTTPClient
-    private let connectTimeout: TimeAmount
-    private let traces: Bool
-    /// By the seconds between heartbeats, from 1 to 60, because a read timeout applies to a whole client.
-    private let streams = Mutex<[Int: HTTPClient]>([:])
+    private let pools: ConnectionPools
 
-    /// - Parameter timeout: that of calls. Connecting gives up earlier, so that a write is known to be unsent.
     /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
-    package init(_ access: Access, timeout: Duration = .seconds(10), traces: Bool = true) {
-        let connecting = min(Transport.connecting, TimeAmount(timeout * 0.75))
+    package init(_ access: Access, traces: Bool = true) {
         self.access = access
-        let group = HTTPClient.defaultEventLoopGroup
-        requests = ConnectionSettings(connectTimeout: connecting, connectionsPerHost: Transport.connections)
-            .makeClient(on: group.next(), tls: access.encryption, traces: traces)
-        connectTimeout = connecting
-        self.traces = traces
-    }
-
-    deinit {
-        // The result of the shutdown can't be reported to anyone.
-        requests.shutdown { _ in }
-        for client in streams.locked({ Array($0.values) }) { client.shutdown { _ in } }
+        pools = ConnectionPools(encryption: access.encryption, traces: traces)
     }
 
     package enum Method: String, Sendable {
@@ -59,15 +40,38 @@ package final class Transport: Sendable {
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
         body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
     ) async throws(Silence) -> ServerAnswer {
-        let request: HTTPClient.Request
-        do {
-            request = try HTTPClient.Request(
-                url: address.url + target, method: HTTPMethod(rawValue: method.rawValue), headers: fields(headers),
-                body: body.map { .byteBuffer(ByteBuffer(bytes: $0)) })
-        } catch {
-            throw Silence(error)
+        let deadline: NIODeadline = .now() + TimeAmount(limit)
+        return try await verifying { tls throws(Silence) in
+            let request: HTTPClient.Request
+            do {
+                request = try HTTPClient.Request(
+                    url: address.url + target, method: HTTPMethod(rawValue: method.rawValue), headers: fields(headers),
+                    body: body.map { .byteBuffer(ByteBuffer(bytes: $0)) }, tlsConfiguration: tls)
+            } catch {
+                throw Silence(error)
+            }
+            // It gives up connecting before its deadline, so that a write is known to be unsent.
+            let lastStart: NIODeadline = min(.now() + TimeAmount(Self.connecting), deadline - TimeAmount(limit / 4))
+            return try await pools.client(for: address)
+                .sendOnce(request, startingBy: lastStart, until: deadline, onLines: onLines)
         }
-        return try await requests.sendOnce(request, until: .now() + TimeAmount(limit), onLines: onLines)
+    }
+
+    /// Repeats a request whose handshake has failed, if the CA file has changed since. Nothing was sent then.
+    /// - Parameter request: gets the TLS settings; `nil` for those of the pools.
+    private func verifying<Value>(
+        _ request: (TLSConfiguration?) async throws(Silence) -> Value
+    ) async throws(Silence) -> Value {
+        guard let file = access.authority else { return try await request(nil) }
+        let trust: AuthorityFile.Trust = file.trust()
+        do {
+            return try await request(trust.generation == 0 ? nil : trust.configuration)
+        } catch {
+            guard error.isUntrusted, error.isUnsent else { throw error }
+            let latest: AuthorityFile.Trust = file.trust(isUrgent: true)
+            guard latest.generation != trust.generation else { throw error }
+            return try await request(latest.configuration)
+        }
     }
 
     /// The headers that make every other cluster reject a request.
@@ -90,34 +94,26 @@ package final class Transport: Sendable {
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = fields(headers)
-        do {
-            let client = streamClient(heartbeatSeconds: heartbeatSeconds ?? 1)
-            let response = try await client.execute(request, deadline: .now() + TimeAmount(limit))
-            let type = response.headers.first(name: "content-type") ?? ""
-            guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
-                return .answer(try await Transport.whole(response))
+        let client: HTTPClient = pools.client(for: address, heartbeatSeconds: heartbeatSeconds ?? 1)
+        let deadline: NIODeadline = .now() + TimeAmount(limit)
+        return try await verifying { tls throws(Silence) in
+            request.tlsConfiguration = tls
+            do {
+                let response = try await client.execute(request, deadline: deadline)
+                let type = response.headers.first(name: "content-type") ?? ""
+                guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
+                    return .answer(try await Transport.whole(response))
+                }
+                return .events(EventStream(response.body))
+            } catch {
+                throw Silence(error)
             }
-            return .events(EventStream(response.body))
-        } catch {
-            throw Silence(error)
         }
     }
 
     package enum EventAnswer {
         case events(EventStream)
         case answer(ServerAnswer)
-    }
-
-    private func streamClient(heartbeatSeconds: Int) -> HTTPClient {
-        streams.locked { clients in
-            if let client = clients[heartbeatSeconds] { return client }
-            let client = ConnectionSettings(
-                connectTimeout: connectTimeout, readTimeout: .seconds(Int64(2 * heartbeatSeconds + 8)),
-                connectionsPerHost: Transport.streamsOfServer
-            ).makeClient(on: HTTPClient.defaultEventLoopGroup, tls: access.encryption, traces: traces)
-            clients[heartbeatSeconds] = client
-            return client
-        }
     }
 
     private func fields(_ headers: [(String, String)]) -> HTTPHeaders {

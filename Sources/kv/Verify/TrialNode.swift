@@ -21,7 +21,7 @@ final class TrialNode {
         let (client, peer, control) = (try ReservedPort(), try ReservedPort(), try ReservedPort())
         ports = [client, peer, control]
         // The default transport would use KV_TOKEN and KV_CA.
-        let transport = Transport(Access(), timeout: TrialNode.limit, traces: false)
+        let transport = Transport(Access(), traces: false)
         probe = NodeProbe(
             endpoint: Endpoint(
                 url: "http://\(client.address)", timeout: TrialNode.limit, transport: .success(transport))

@@ -143,7 +143,10 @@ import Testing
             let (texts, verdict) = try await send(puts, reply)
             #expect(texts == ["alone", "alone"] && verdict == expected)
         }
-        #expect(try await send(puts, .problem(503, "overloaded", "not_applied")).0 == ["not applied", "not applied"])
+        for (code, expected) in [("overloaded", StreamedBatch.Verdict.useless), ("electing", .worked)] {
+            let (texts, verdict) = try await send(puts, .problem(503, code, "not_applied"))
+            #expect(texts == ["not applied", "not applied"] && verdict == expected)
+        }
     }
 
     @Test(arguments: [(false, "not applied"), (true, "outcome unknown?")])
@@ -162,7 +165,8 @@ import Testing
             let combiner = CallCombiner(Transport(Access()))
             let destination = CallCombiner.Destination(address: try ServerAddress(address), isWrite: true)
             while store.requests.isEmpty {
-                let delivery = try await combiner.submit(to: destination, headers: []) { () throws(StoreError) in
+                let delivery = try await combiner.submit(to: destination, headers: [], patience: .seconds(60)) {
+                    () throws(StoreError) in
                     Issue.record("a call was queued")
                     return nil
                 }
@@ -171,6 +175,18 @@ import Testing
             }
         }
         #expect(store.requests.map { $0.headers.first(name: "content-length") } == ["17"])
+    }
+
+    @Test func `only calls with similar deadlines share a request`() throws {
+        let now = ContinuousClock.now
+        let calls = try [(10_000, 10_000), (10_200, 10_200), (10_000, 5_000), (5_000, 5_000), (9_800, 9_800)].map {
+            try #require(
+                try CombinedCall(.get("\($0) \($1)"), deadlines: (now + .milliseconds($1), now + .milliseconds($0))))
+        }
+        #expect(
+            CombinedCall.requests(for: calls, at: now).map { $0.map(\.operation.key) } == [
+                ["10000 10000", "10200 10200", "9800 9800"], ["10000 5000"], ["5000 5000"],
+            ])
     }
 
     @Test func `operations are encoded as for a batch, unless they are long`() throws {

@@ -1,0 +1,86 @@
+internal import AsyncHTTPClient
+internal import KVSystem
+internal import NIOCore
+internal import NIOPosix
+internal import NIOSSL
+internal import Synchronization
+
+/// The HTTP clients of one `Transport`, which own its connections. They close with it.
+final class ConnectionPools: Sendable {
+    private struct Key: Hashable {
+        /// The index in `NameLoops`; `nil` for IP addresses.
+        let loop: Int?
+        /// `nil` for requests. A read timeout applies to a whole client, so streams have one for each value, 1 to 60.
+        let heartbeatSeconds: Int?
+    }
+
+    /// For resolving a name, connecting and the TLS handshake together. An attempt continues after the request that
+    /// started it has given up, and the next request gets its connection.
+    private static let connectTimeout: TimeAmount = .seconds(10)
+    /// The connections to one server. Further concurrent requests wait for a free one.
+    private static let connections: Int = 64
+    /// The streams to one server. There are no more ports, so it is the server that rejects a stream, with a reason.
+    private static let streams: Int = 65_535
+
+    private let encryption: TLSConfiguration?
+    private let traces: Bool
+    private let clients = Mutex<[Key: HTTPClient]>([:])
+
+    init(encryption: TLSConfiguration?, traces: Bool) {
+        self.encryption = encryption
+        self.traces = traces
+    }
+
+    deinit {
+        // The result of the shutdown can't be reported to anyone.
+        for client in clients.locked({ Array($0.values) }) { client.shutdown { _ in } }
+    }
+
+    /// A client for requests has a single event loop, as `sendOnce` requires.
+    /// - Parameter heartbeatSeconds: for a stream, which ends after twice that plus 8 s without data.
+    func client(for address: ServerAddress, heartbeatSeconds: Int? = nil) -> HTTPClient {
+        let key = Key(loop: address.hostName.map(NameLoops.index), heartbeatSeconds: heartbeatSeconds)
+        return clients.locked { clients in
+            if let client = clients[key] { return client }
+            let shared: any EventLoopGroup = HTTPClient.defaultEventLoopGroup
+            let group: any EventLoopGroup =
+                key.loop.map(NameLoops.loop) ?? (heartbeatSeconds == nil ? shared.next() : shared)
+            let client: HTTPClient = ConnectionSettings(
+                connectTimeout: Self.connectTimeout, readTimeout: heartbeatSeconds.map { .seconds(Int64(2 * $0 + 8)) },
+                connectionsPerHost: heartbeatSeconds == nil ? Self.connections : Self.streams
+            ).makeClient(on: group, tls: encryption, traces: traces)
+            clients[key] = client
+            return client
+        }
+    }
+}
+
+/// Event loops for servers that are reached by name, which all clients of the process share.
+///
+/// SwiftNIO resolves one name at a time on each loop. On the application's loops, a slow name would therefore delay the
+/// other servers and the application's own lookups.
+private enum NameLoops {
+    private static let maximumLoops: Int = 16
+    private static let maximumNames: Int = 4_096
+
+    private static let indices = Mutex<[String: Int]>([:])
+    private static let loops = Mutex<[Int: MultiThreadedEventLoopGroup]>([:])
+
+    static func index(of name: String) -> Int {
+        indices.locked { indices in
+            if let index = indices[name] { return index }
+            if indices.count == maximumNames { indices = [:] }
+            let index: Int = indices.count % maximumLoops
+            indices[name] = index
+            return index
+        }
+    }
+
+    static func loop(at index: Int) -> any EventLoopGroup {
+        loops.locked { loops in
+            let group: MultiThreadedEventLoopGroup = loops[index] ?? MultiThreadedEventLoopGroup(numberOfThreads: 1)
+            loops[index] = group
+            return group
+        }
+    }
+}

@@ -1,0 +1,53 @@
+internal import FoundationEssentials
+internal import KVSystem
+package import NIOSSL
+internal import Synchronization
+
+/// The CA file of a client, which is reloaded when it changes. While it is missing or invalid, the last valid content
+/// stays in use.
+package final class AuthorityFile: Sendable {
+    /// The TLS settings for one content of the file.
+    package struct Trust: Sendable {
+        package let configuration: TLSConfiguration
+        /// 0 for the first content.
+        package let generation: Int
+    }
+
+    private struct State {
+        var trust: Trust
+        var stamp: [Int64]
+        var checkedAt: ContinuousClock.Instant
+    }
+
+    private static let interval: Duration = .seconds(1)
+
+    package let first: TLSConfiguration
+    private let path: String
+    private let state: Mutex<State>
+
+    package init(path: String) throws(SecurityError) {
+        let stamp: [Int64] = SecretFile.stamp(path)
+        first = try ClusterCertificates.client(authority: path)
+        // The program may change its working directory.
+        self.path = path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+        state = Mutex(State(trust: Trust(configuration: first, generation: 0), stamp: stamp, checkedAt: .now))
+    }
+
+    /// Looks at the file at most once a second.
+    /// - Parameter isUrgent: whether to look now, because a handshake has failed.
+    package func trust(isUrgent: Bool = false) -> Trust {
+        state.locked { state in
+            let now: ContinuousClock.Instant = .now
+            guard isUrgent || now >= state.checkedAt + Self.interval else { return state.trust }
+            state.checkedAt = now
+            let stamp: [Int64] = SecretFile.stamp(path)
+            // A file that is being replaced is read again at the next look. If it stays invalid, handshakes fail.
+            guard stamp != state.stamp, let loaded = try? ClusterCertificates.client(authority: path) else {
+                return state.trust
+            }
+            state.stamp = stamp
+            state.trust = Trust(configuration: loaded, generation: state.trust.generation + 1)
+            return state.trust
+        }
+    }
+}
