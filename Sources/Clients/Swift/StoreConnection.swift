@@ -5,6 +5,8 @@ package import KVProtocols
 /// `StoreClient` documents the calls. Each one checks its arguments, and retries while it can have had no effect.
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
+    /// `nil` unless the connection ends with a node in this process.
+    var holders: Holders? { get }
 
     /// The same connection with another timeout.
     func with(timeout: Duration) -> Self
@@ -38,6 +40,10 @@ package protocol StoreConnection: Sendable {
     func watch(
         _ target: WatchTarget, after position: String?, _ attempts: Attempts
     ) async throws(StoreError) -> any WatchSource
+}
+
+extension StoreConnection {
+    package var holders: Holders? { nil }
 }
 
 /// When a written value expires.

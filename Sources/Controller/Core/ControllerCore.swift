@@ -107,6 +107,7 @@ package final class ControllerCore {
         if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
         if reply.verdict == .welcome, standing.permits(.participate) {
             reply.audited = AuditEvents(store: store).record(from: heartbeat)
+            if heartbeat.isLeaving == true, rejection == nil { reply.departure = drains.depart(heartbeat.name) }
         }
         reply.controller = number
         reply.mapEpoch = clusterMap?.epoch ?? 0

@@ -25,6 +25,14 @@ package struct ComposedConfiguration {
         nodes[index].force(path, to: JSONNode(value, source: source))
     }
 
+    /// Converts strings to numbers and Booleans where a setting needs one, because the environment has only text.
+    package mutating func parseText(knownBackends: [BackendFactory]) {
+        var log = ProblemLog()
+        _ = ClusterDraft(tree, factories: knownBackends, &log)
+        root.replaceStrings(with: log.quotedValues)
+        for index in nodes.indices { nodes[index].replaceStrings(with: log.quotedValues) }
+    }
+
     /// The same configuration as a file.
     package var text: String { tree.value.printed() + "\n" }
 
@@ -57,6 +65,16 @@ extension JSONNode {
             current = next
         }
         set(path[...], to: node)
+    }
+
+    fileprivate mutating func replaceStrings(with values: [Origin: Value]) {
+        switch value {
+        case .string: value = values[origin] ?? value
+        case .object(var members):
+            for index in members.indices { members[index].node.replaceStrings(with: values) }
+            value = .object(members)
+        default: break
+        }
     }
 
     fileprivate init(_ option: OptionValue, source: String) {

@@ -50,6 +50,8 @@ public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConv
 /// Collects problems while a configuration is checked.
 struct ProblemLog {
     private(set) var problems: [ConfigurationProblem] = []
+    /// The numbers and Booleans that were rejected only because they were written as strings.
+    var quotedValues: [Origin: JSONNode.Value] = [:]
 
     mutating func report(_ path: String, _ message: String, at origin: Origin?) {
         // A flag or variable may set the same thing in many places, but is reported once.

@@ -118,6 +118,9 @@ struct Fields {
         case (.number, _): found = "a decimal point or an exponent"
         default: break
         }
+        if case .string(let text) = node.value, let number = Int64(text) {
+            log.quotedValues[node.origin] = .integer(number)
+        }
         log.report(path(of: name), "expected \(expected), found \(found)", at: node.origin)
         return nil
     }
@@ -126,6 +129,7 @@ struct Fields {
     func boolean(_ name: String, default fallback: Bool, _ log: inout ProblemLog) -> Located<Bool>? {
         guard let node = members[name] else { return filled(name, fallback) }
         guard case .boolean(let value) = node.value else {
+            if case .string(let text) = node.value { log.quotedValues[node.origin] = JSONNode.Value(flag: text) }
             log.report(path(of: name), "expected true or false, found \(node.kind)", at: node.origin)
             return nil
         }

@@ -13,6 +13,15 @@ struct JSONNode: Hashable, Sendable {
         case array([JSONNode])
         /// In the order of the text; a name that is given twice appears twice.
         case object([Member])
+
+        /// A Boolean as environment variables spell it. Other text stays a string, for the validation to report.
+        init(flag text: String) {
+            switch text.lowercased() {
+            case "true", "1", "yes": self = .boolean(true)
+            case "false", "0", "no": self = .boolean(false)
+            default: self = .string(text)
+            }
+        }
     }
 
     struct Member: Hashable, Sendable {

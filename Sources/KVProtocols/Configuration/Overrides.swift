@@ -203,11 +203,6 @@ extension Overrides.Setting {
     }
 
     fileprivate func value(of text: String) -> JSONNode.Value {
-        guard self == .allowInsecureNetwork else { return .string(text) }
-        switch text.lowercased() {
-        case "true", "1", "yes": return .boolean(true)
-        case "false", "0", "no": return .boolean(false)
-        default: return .string(text)
-        }
+        self == .allowInsecureNetwork ? JSONNode.Value(flag: text) : .string(text)
     }
 }

@@ -96,6 +96,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var launch: NodeLaunch?
     /// Present until the node passes its rollout probe.
     package var rollout: Rollout?
+    /// Whether the node asks to be drained, and to be removed when it stops.
+    package var isLeaving: Bool?
     /// Identifies the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
     /// `health.reasons` repeats the messages, for controllers that predate this field.
@@ -244,6 +246,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
+        case isLeaving = "leaving"
         case isFull = "full"
         case peerAddress = "peer_address"
         case mapEpoch = "map_epoch"
@@ -309,6 +312,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var compaction: UInt64?
     /// Present if the heartbeat of a member had a `rollout`, or if that member is being removed.
     package var rollout: Rollout.Status?
+    /// Present if the heartbeat of a member had `isLeaving`.
+    package var departure: Departure?
 
     public init(
         verdict: Verdict, reason: String = "", cluster: UInt64, node: NodeID, map: ClusterMap? = nil,

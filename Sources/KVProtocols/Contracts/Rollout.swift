@@ -8,6 +8,10 @@ package struct Rollout: Hashable, Sendable, Codable {
         package init(obstacle: String?) { self.obstacle = obstacle }
     }
 
+    /// The `next` of a node whose peers may restart in any order. It is not a valid name, so a controller before
+    /// release 0.5.0 checks only the sender's own replicas.
+    package static let anyNode: String = "*"
+
     /// The node that is restarted after the sender, if any.
     package let next: String?
 

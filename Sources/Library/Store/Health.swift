@@ -11,11 +11,31 @@ extension StoreNode {
             public let description: String
         }
 
-        /// Whether the node can serve calls, which suits a readiness probe. A ready node can still have problems.
+        /// Whether the node can serve calls. It can still have problems, or be rebuilding its replicas, so a
+        /// readiness probe should use ``isReadyForRollout``.
         public let isReady: Bool
         /// Causes come before their effects. Empty if the node is healthy.
         public let problems: [Problem]
+        /// Why ``isReadyForRollout`` is false, as a sentence; `nil` if it is true.
+        public let rolloutObstacle: String?
 
-        var hasJoined = false
+        /// Whether the node can serve calls, and a rolling deploy may replace any other instance. Use it for the
+        /// readiness probe.
+        ///
+        /// After a start, it waits until the node has caught up or its lost replicas are rebuilt, and until all other
+        /// replicas are up. The first instance to pass does not wait for missing ones. From then on it ignores the
+        /// other instances, so one that stops does not take them out of service. It is false while the node stops or
+        /// leaves the cluster.
+        public var isReadyForRollout: Bool { rolloutObstacle == nil }
+
+        let hasJoined: Bool
+
+        /// - Parameter obstacle: why a rollout must wait although the node is ready.
+        init(isReady: Bool, problems: [Problem], obstacle: String? = nil, hasJoined: Bool = false) {
+            self.isReady = isReady
+            self.problems = problems
+            self.hasJoined = hasJoined
+            rolloutObstacle = isReady ? obstacle : problems.map(\.description).joined(separator: "; ")
+        }
     }
 }

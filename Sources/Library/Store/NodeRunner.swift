@@ -1,3 +1,4 @@
+import KVClient
 import KVServer
 import Logging
 import ServiceLifecycle
@@ -5,7 +6,7 @@ import Synchronization
 
 /// Runs a node's assembly, and turns both a graceful shutdown and a cancellation into an orderly stop.
 final class NodeRunner: Sendable {
-    /// After this time, a stopping node no longer waits for its clients.
+    /// How long a stopping node waits for the holders of locks and sessions, and then again for requests in progress.
     private static let gracePeriod = Duration.seconds(10)
 
     /// Returns, and so shuts its group down, when the stream is finished.
@@ -38,13 +39,36 @@ final class NodeRunner: Sendable {
         let group = makeGroup(Trigger(signal: signal))
         // Detached, so that the caller's cancellation does not stop the listeners before leadership has moved.
         let work = Task.detached { try await group.run() }
-        let result = await withTaskCancellationOrGracefulShutdownHandler {
-            await work.result
-        } onCancelOrGracefulShutdown: { [frontEnd] in
+        let (stopRequest, requestStop) = AsyncStream<Never>.makeStream()
+        let stopping = Task.detached { [self] in
+            for await _ in stopRequest {}
+            await awaitHolders()
             // A node that is still waiting for its disk or its peers has nothing to hand over.
             if frontEnd.listener == nil { work.cancel() } else { trigger.finish() }
         }
+        let result = await withTaskCancellationOrGracefulShutdownHandler {
+            await work.result
+        } onCancelOrGracefulShutdown: { [frontEnd] in
+            frontEnd.beginStop()
+            requestStop.finish()
+        }
+        stopping.cancel()
+        await stopping.value
         if case .failure(let error) = result, !(error is CancellationError) { throw StoreNode.Failure(error) }
+    }
+
+    /// A group whose service has failed cancels all others together, so the holders may only just have begun to clean
+    /// up. The node releases nothing for them, because it cannot know that their work has ended.
+    private func awaitHolders() async {
+        let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
+        while frontEnd.holders.count > 0, frontEnd.listener != nil {
+            guard ContinuousClock.now < deadline else {
+                return logger.warning(
+                    "stopping while locks or sessions are in use; they remain until their TTL ends",
+                    metadata: ["count": "\(frontEnd.holders.count)"])
+            }
+            guard await Attempts.wait(.milliseconds(5)) else { return }
+        }
     }
 
     private func makeGroup(_ trigger: Trigger) -> ServiceGroup {

@@ -46,6 +46,8 @@ public final class StoreNode: Service {
     /// node that was created from values, the other members' backends and settings are placeholders.
     public let configurationJSON: String
 
+    private static let pollInterval: Duration = .milliseconds(50)
+
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
 
@@ -60,7 +62,8 @@ public final class StoreNode: Service {
     ///   - securityDirectory: the certificates and tokens from `kv security init`. It turns on TLS and authentication,
     ///     and is required for addresses other than loopback, unless you set `cluster.allow_insecure_network`.
     ///   - settings: further settings of the configuration file, by path. `cluster.name` is one of the cluster, and
-    ///     `limits.memory_bytes` one of this node. The cluster's must be equal on all members.
+    ///     `limits.memory_bytes` one of this node. The cluster's must be equal on all members. Numbers and Booleans
+    ///     may be text, such as `"8"` or `"true"`.
     ///   - logger: receives all of the node's log.
     /// - Throws: ``Failure`` with every problem of the arguments.
     public convenience init(
@@ -74,12 +77,25 @@ public final class StoreNode: Service {
         try self.init(description, logger: logger)
     }
 
+    /// As above, with settings that are all text, such as those from the environment.
+    @_disfavoredOverload
+    public convenience init(
+        _ name: String = "node1", backend: Backend, policy: ReplicationPolicy = .standard, members: [Member]? = nil,
+        listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: String],
+        logger: Logger = Logger(label: "kvstore")
+    ) throws(Failure) {
+        try self.init(
+            name, backend: backend, policy: policy, members: members, listenHost: listenHost,
+            securityDirectory: securityDirectory, settings: settings.mapValues(OptionValue.string), logger: logger)
+    }
+
     /// - Parameter hasNoPredecessor: see `ControllerSettings.hasNoPredecessor`.
     package convenience init(
         _ description: NodeDescription, hasNoPredecessor: Bool = false, logger: Logger
     ) throws(Failure) {
         let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
-        let composed = try description.configuration()
+        var composed = try description.configuration()
+        composed.parseText(knownBackends: backends)
         let cluster: ClusterConfiguration
         do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(
@@ -130,7 +146,8 @@ public final class StoreNode: Service {
 
     /// Opens the data directory and serves, until a graceful shutdown or until the task is cancelled.
     ///
-    /// Either way the node transfers its leadership, gives the requests in progress up to 10 seconds, flushes its
+    /// Either way the node first waits up to 10 seconds until the calls of `withLock` and `withSession` on ``store``
+    /// have returned. It then transfers its leadership, gives the requests in progress up to 10 seconds, flushes its
     /// writes to the backend, releases its ports and directory, and returns. You can then run it again.
     /// - Throws: ``Failure`` where `kv node` exits with an error: for example, a port or the directory is in use, or
     ///   the data is corrupt and no other node has it. The node outlasts other failures, which ``health()`` reports.
@@ -159,6 +176,47 @@ public final class StoreNode: Service {
 
     /// The node's own view of its health, which is also that of its `/health` endpoint. It returns within two seconds.
     public func health() async -> Health { await frontEnd.health() }
+
+    /// Waits until ``Health/isReadyForRollout`` is true. The node may start later than this call.
+    /// - Parameter limit: the longest wait. With an empty directory, a node is ready only after its rebuild.
+    /// - Throws: ``Failure`` with the obstacle after `limit`, or `CancellationError`.
+    public func waitUntilReady(within limit: Duration = .seconds(600)) async throws {
+        let start: ContinuousClock.Instant = .now
+        while let obstacle = await health().rolloutObstacle {
+            guard ContinuousClock.now - start < limit else {
+                throw Failure("\(name) is not ready after \(limit): \(obstacle)")
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// Moves this node's replicas to the other members, and permanently removes it from the cluster.
+    ///
+    /// On return, the removal is durable and the node has no replicas. ``store`` keeps working until the program stops
+    /// the node, which then disappears from `kv nodes`, and whose directory you can delete. The call needs no token,
+    /// and can be repeated. After a timeout or a cancellation the drain continues, and `kv undrain` cancels it.
+    /// - Parameter limit: the longest wait for the replicas to move.
+    /// - Throws: ``Failure`` with the reason if the node is not running, if too few healthy nodes would remain, in
+    ///   which case nothing has changed, or after `limit`. Also `CancellationError`.
+    public func decommission(within limit: Duration = .seconds(600)) async throws {
+        guard frontEnd.listener != nil else {
+            throw Failure("\(name) cannot leave its cluster, because it is not running; call waitUntilReady() first")
+        }
+        let (request, start) = (frontEnd.departure, ContinuousClock.now)
+        request.begin()
+        defer { request.end() }
+        while true {
+            let progress: Departure = request.progress
+            if progress.state == .drained { return }
+            if progress.state == .rejected { throw Failure(progress.detail) }
+            guard ContinuousClock.now - start < limit, frontEnd.listener != nil else {
+                throw Failure(
+                    "\(name) has not left its cluster yet: \(progress.detail). A drain that has started continues "
+                        + "while the node runs; see `kv status`, and call decommission() again")
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
 
     /// Whether the node runs, and has a cluster map.
     package var hasJoined: Bool {

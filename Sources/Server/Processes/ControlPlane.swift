@@ -23,19 +23,19 @@ final class ControlPlane: Sendable {
     let notes: HostNotes
     private let hosted = Mutex<EmbeddedController?>(nil)
 
-    init(cluster: ClusterConfiguration, node: NodeConfiguration, notes: HostNotes, hasNoPredecessor: Bool) throws {
+    init(cluster: ClusterConfiguration, node: NodeConfiguration, notes: HostNotes, host: (any NodeHost)?) throws {
         self.notes = notes
         var settings = ControllerSettings(cluster)
-        settings.hasNoPredecessor = hasNoPredecessor
+        settings.hasNoPredecessor = host?.hasNoPredecessor ?? false
         let peers = KnownPeers(dataDirectory: node.backend.path)
         let known = try peers.controlAddresses()
         settings.expectsCluster = peers.exist
         self.settings = settings
         mayFound = cluster.isFounder(node)
         (self.cluster, self.node) = (cluster, node)
-        // A StatefulSet restarts its pods from the last to the first.
+        // A StatefulSet restarts its pods from the last to the first. A host program may be deployed in any order.
         let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
-        rollout = RolloutGate(next: earlier.last?.name, heartbeat: cluster.heartbeat)
+        rollout = RolloutGate(next: host == nil ? earlier.last?.name : Rollout.anyNode, heartbeat: cluster.heartbeat)
         directory = ControllerDirectory(
             own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
             configured: cluster.nodes.compactMap { $0.control?.advertise.description } + known,

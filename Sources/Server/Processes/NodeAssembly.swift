@@ -168,7 +168,7 @@ package struct NodeAssembly: Service {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
             let control = try ControlPlane(
                 cluster: cluster, node: configuration, notes: try await blocking { hostNotes(security) },
-                hasNoPredecessor: owner.host?.hasNoPredecessor ?? false)
+                host: owner.host)
             let node = try await opening {
                 try makeNode(data, controller: controllerLink(data, security, control, client), security, loops.core)
             }
@@ -250,7 +250,8 @@ package struct NodeAssembly: Service {
             CredentialReport(certificates: security.certificates, access: security.access),
             control.notes,
         ]
-        if configuration.control != nil { contributors.append(control.rollout) }
+        if configuration.control != nil || owner.host != nil { contributors.append(control.rollout) }
+        if let host = owner.host { contributors.append(host.departure) }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
@@ -288,7 +289,8 @@ package struct NodeAssembly: Service {
         // Listeners stop from the last to the first. The control port forwards key operations to the HTTP port.
         var listeners: [any Service] = [http] + redis.listeners
         listeners += control.attach(node, security: security, budget: budget, logger: logger)
-        if let host = owner.host { listeners.append(host.listener(for: service) { backend.finding }) }
+        let checks = HostChecks(corruption: { backend.finding }, rolloutObstacle: { control.rollout.obstacle })
+        if let host = owner.host { listeners.append(host.listener(for: service, checks: checks)) }
         let leave: @Sendable () async -> Void = {
             http.windDown()
             await control.flush()

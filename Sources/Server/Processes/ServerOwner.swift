@@ -14,15 +14,25 @@ package enum ServerOwner: Sendable {
     }
 }
 
+/// The parts of a node's health that its core does not know. Each returns `nil` if there is no problem.
+package struct HostChecks: Sendable {
+    /// Why the whole backend is considered corrupt.
+    package let corruption: @Sendable () -> String?
+    /// Why a rolling deploy must not continue yet.
+    package let rolloutObstacle: @Sendable () -> String?
+}
+
 /// A program with a node inside it.
 package protocol NodeHost: Sendable {
     /// See `ControllerSettings.hasNoPredecessor`.
     var hasNoPredecessor: Bool { get }
 
+    /// It outlives the node's restarts.
+    var departure: DepartureRequest { get }
+
     /// The front end for the program's own calls. The node runs it like its other listeners, and asks for a new one
     /// when it restarts after a repair.
-    /// - Parameter corruption: returns why the whole backend is considered corrupt, if it is.
-    func listener(for service: KeyService, corruption: @escaping @Sendable () -> String?) -> any Service
+    func listener(for service: KeyService, checks: HostChecks) -> any Service
 
     /// Reports why the node does not serve yet. It keeps trying.
     func startIsDelayed(by condition: NodeCondition)

@@ -1,12 +1,8 @@
-"""Runs the programs of Examples/Embedding, from the debug build or from the directory in TEST_EXAMPLES."""
+"""Runs the programs of Examples/Embedding."""
 
-import contextlib
 import json
-import os
 import pathlib
-import random
 import re
-import socket
 import subprocess
 import tempfile
 import threading
@@ -14,27 +10,12 @@ import unittest
 
 from harness import ports, processes
 from harness.http import request
-from harness.program import ROOT, executable
+from harness.program import ROOT
 from harness.waiting import eventually
+from service import ServiceCase, example
 
 HELLO = pathlib.Path(ROOT, "Examples/Embedding/Sources/hello/main.swift")
 OWN_NETWORK = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-OFFSETS = [tens + instance for tens in (0, 10, 20, 30) for instance in (1, 2, 3)]
-
-
-def example(name):
-    outside = os.environ.get("TEST_EXAMPLES")
-    return f"{outside}/{name}" if outside else f"{ROOT}/.build/debug/kv-example-{name}"
-
-
-def free_base():
-    """A base port for `sessions` whose twelve ports are free."""
-    for base in random.sample(ports.PORTS[: -OFFSETS[-1]], 50):
-        with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
-            for offset in OFFSETS:
-                stack.enter_context(socket.socket()).bind((ports.LOOPBACK, base + offset))
-            return base
-    raise OSError("no range of ports is free")
 
 
 class HelloTests(unittest.TestCase):
@@ -57,46 +38,19 @@ class HelloTests(unittest.TestCase):
         self.assertIn(excerpt.removesuffix("}\n"), HELLO.read_text())
 
 
-class SessionsTests(unittest.TestCase):
-    def setUp(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        self.base = free_base()
-        self.servers = {
-            number: processes.Server(
-                f"app{number}", [example("sessions"), str(number), str(self.base)], f"{folder}/app{number}.log"
-            )
-            for number in (1, 2, 3)
-        }
-        for server in self.servers.values():
-            self.addCleanup(server.kill)
-            server.start()
-        self.await_health()
+class SessionsTests(ServiceCase):
+    def test_the_persist_driver_keeps_a_sessions_expiry_until_it_is_removed(self):
+        key = "sessions/" + self.succeed(1, "POST", "/sessions?user=first")["id"]
 
-    def await_health(self):
-        url = ",".join(f"127.0.0.1:{self.base + 30 + number}" for number in self.servers)
-        command = [executable(build=False), "status", "--url", url, "--wait", "5"]
+        def expiry():
+            return json.loads(request((ports.LOOPBACK, self.base + 11), "GET", f"/kv/{key}")[2])["expires_at"]
 
-        def is_healthy():
-            for server in self.servers.values():
-                server.check()
-            return subprocess.run(command, capture_output=True, env=processes.inherited()).returncode == 0
-
-        eventually(is_healthy, "a healthy cluster")
-        for number in self.servers:
-            eventually(lambda number=number: self.call(number, "GET", "/ready")[0] == 200, "a ready instance")
-
-    def call(self, number, method, path):
-        """The status and the body. A lost connection is an unknown outcome, like status 504."""
-        try:
-            status, _, body = request((ports.LOOPBACK, self.base + number), method, path)
-        except OSError:
-            return 504, b""
-        return status, body
-
-    def succeed(self, number, method, path):
-        status, body = self.call(number, method, path)
-        self.assertEqual(status, 200, body)
-        return json.loads(body)
+        before = expiry()
+        self.succeed(2, "PUT", f"/{key}?user=second")
+        self.assertEqual((self.succeed(3, "GET", f"/{key}")["user"], expiry()), ("second", before))
+        eventually(lambda: b'"sessions":1' in self.call(1, "GET", "/statistics")[1], "the leader's count")
+        self.assertEqual(self.call(1, "DELETE", f"/{key}")[0], 204)
+        self.assertEqual(self.call(2, "GET", f"/{key}")[0], 404)
 
     def test_sessions_and_the_counter_survive_a_kill_of_each_instance(self):
         results, done = [], threading.Event()

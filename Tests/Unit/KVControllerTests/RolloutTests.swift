@@ -67,6 +67,38 @@ import Testing
         #expect(try obstacle(3) == nil)
     }
 
+    /// The response to a node that has started, if any other may be restarted next.
+    private func obstacleInAnyOrder(_ index: Int) throws -> String? {
+        var heartbeat = cluster.heartbeat(index)
+        heartbeat.rollout = Rollout(next: Rollout.anyNode)
+        defer { _ = try? cluster.core.heartbeat(cluster.heartbeat(index)) }
+        return try #require(cluster.core.heartbeat(heartbeat).rollout).obstacle
+    }
+
+    @Test(arguments: 0..<4) mutating func inAnyOrderEveryNodeWaitsForAMissingOrWipedOne(missing: Int) throws {
+        let others = four.indices.filter { $0 != missing }
+        for index in four.indices { #expect(try obstacleInAnyOrder(index) == nil) }
+        try lose(missing)
+        for index in others { #expect(try obstacleInAnyOrder(index)?.contains("cannot stop") == true) }
+        cluster.fake.syncAfter = .max
+        cluster.fake.nodes[missing].empty(incarnation: 77)
+        cluster.fake.nodes[missing].isUp = true
+        try cluster.run(8_000)
+        for index in four.indices { #expect(try obstacleInAnyOrder(index) != nil) }
+        cluster.fake.syncAfter = 0
+        try cluster.run(10_000)
+        for index in four.indices { #expect(try obstacleInAnyOrder(index) == nil) }
+    }
+
+    @Test(arguments: 1..<4) mutating func inAnyOrderTheFirstNodeAfterAFullStopDoesNotWait(first: Int) throws {
+        for index in four.indices { cluster.fake.nodes[index].adjust = { $0.rollout = Rollout(next: Rollout.anyNode) } }
+        try lose(0)
+        for index in 1..<4 { #expect(try obstacleInAnyOrder(index) == nil) }
+        cluster.fake.nodes[first].adjust = { _ in }
+        try cluster.run(500)
+        for index in 1..<4 where index != first { #expect(try obstacleInAnyOrder(index) != nil) }
+    }
+
     @Test func aNodeThatIsBeingRemovedIsToldWithoutAsking() throws {
         try cluster.core.remove("worker4")
         #expect(try cluster.core.heartbeat(cluster.heartbeat(3)).rollout?.obstacle == "this node is being removed")

@@ -75,6 +75,27 @@ import Testing
         #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == true)
     }
 
+    @Test mutating func aNodeLeavesThroughItsHeartbeatsUnlessTheClusterNeedsIt() throws {
+        func leave(_ index: Int) throws -> Departure? {
+            var heartbeat = cluster.heartbeat(index)
+            heartbeat.isLeaving = true
+            return try cluster.core.heartbeat(heartbeat).departure
+        }
+        let id = cluster.fake.nodes[1].id
+        #expect(try cluster.core.heartbeat(cluster.heartbeat(1)).departure == nil)
+        #expect(try leave(1)?.state == .draining)
+        let rejection = try #require(try leave(2))
+        #expect(rejection.state == .rejected && rejection.detail.contains("needs 3 healthy nodes, but 2 would remain"))
+        #expect(cluster.core.view.state.node(named: "worker3")?.isDraining == false)
+        try cluster.run(30_000)
+        #expect(try leave(1) == Departure(.drained))
+        #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == false)
+        cluster.fake.nodes[1].isUp = false
+        try cluster.run(10_000)
+        #expect(cluster.core.clusterMap?.node(id) == nil)
+        #expect(try leave(1) == nil)
+    }
+
     @Test mutating func aRemovalCannotBeDeferredLater() throws {
         try cluster.core.remove("worker2")
         try cluster.core.remove("worker2", afterStop: true)

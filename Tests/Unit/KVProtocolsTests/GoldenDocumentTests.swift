@@ -90,6 +90,14 @@ import Testing
         #expect(try compare([BackendChange.State].self, "states", bytes: states) == [.running, .finished, .failed])
     }
 
+    @Test func `the reply to a node that leaves has fixed names`() throws {
+        let text = """
+            {"verdict":"welcome","reason":"","cluster":1,"node":2,"departure":{"state":"rejected","detail":"a"}}
+            """
+        let reply = try compare(HeartbeatReply.self, "reply", bytes: Data(text.utf8))
+        #expect(reply.departure == Departure(.rejected, "a"))
+    }
+
     @Test func `the reply and map fields that level 9 adds have fixed names`() throws {
         let text = """
             {"verdict":"welcome","reason":"","cluster":1,"node":2,"audited":true,"suspendsLinks":false,"isCopy":true,

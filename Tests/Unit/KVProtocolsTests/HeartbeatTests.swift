@@ -65,6 +65,7 @@ import Testing
         heartbeat.launch = NodeLaunch(
             directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
         heartbeat.rollout = Rollout(next: "worker1")
+        heartbeat.isLeaving = true
         heartbeat.authorityEnd = 36
         heartbeat.audit = [
             AuditRecord(
@@ -88,6 +89,7 @@ import Testing
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         (reply.audited, reply.suspendsLinks, reply.isCopy, reply.isDropped) = (true, true, true, true)
         reply.isProvisional = true
+        reply.departure = Departure(.draining, "a")
         try arrives(reply)
     }
 }

@@ -84,6 +84,28 @@ import Testing
         #expect(try problem { try StoreNode("a", configurationFile: "\(folder.path)/none") }.contains("cannot open"))
     }
 
+    @Test func `settings accept text, which becomes a number or a Boolean only where one is needed`() throws {
+        let environment: [String: String] = [
+            "cluster.name": "2027", "zone": "true", "cluster.partitions": "8", "cluster.verify_reads": "true",
+            "cluster.allow_insecure_network": "1", "limits.memory_bytes": "536870912", "cluster.heartbeat_ms": "1s",
+        ]
+        let typed: [String: OptionValue] = [
+            "cluster.name": "2027", "zone": "true", "cluster.partitions": 8, "cluster.verify_reads": true,
+            "cluster.allow_insecure_network": true, "limits.memory_bytes": 536_870_912, "cluster.heartbeat_ms": "1s",
+        ]
+        let data = StoreNode.Backend.lmdb("data")
+        #expect(
+            try StoreNode(backend: data, settings: environment).configurationJSON
+                == StoreNode(backend: data, settings: typed).configurationJSON)
+        for (name, text, part) in [
+            ("cluster.partitions", "3", "power of two"), ("cluster.partitions", "many", "expected an integer"),
+            ("cluster.verify_reads", "maybe", "true or false"),
+        ] {
+            #expect(try problem { try StoreNode(backend: data, settings: [name: text]) }.contains(part))
+        }
+        #expect(try StoreNode(backend: data, settings: [:]).name == "node1")
+    }
+
     @Test func `a changed backend type converts the data`() async throws {
         let site = try Site()
         try await site.node(backend: .file(site.path)).withStore { _ = try await $0.put("key", "value") }

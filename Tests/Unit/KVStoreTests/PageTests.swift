@@ -30,13 +30,27 @@ import UnixSignals
         try await ServiceGroup(services: [node, server], gracefulShutdownSignals: [.sigterm], logger: logger).run()
     }
 
+    /// Only compiled. `library-deployments` runs the same code in the example service.
+    private func lead(
+        node: StoreNode?, members: [StoreNode.Member], runDueJobs: @escaping @Sendable (Version) async throws -> Void
+    ) throws -> LeaderElection {
+        let store = try node?.store ?? StoreClient(members.map { "\($0.host):\($0.port)" })
+        let election = LeaderElection("scheduler", store: store) { lock in
+            while true {
+                try await runDueJobs(lock.token)
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+        return election
+    }
+
     @Test func `the page shows this code`() throws {
         let page = try String(contentsOf: Repository.root.appending(path: "docs/library.md"), encoding: .utf8)
         let code = try String(contentsOfFile: #filePath, encoding: .utf8).filter { !$0.isWhitespace }
         let examples = page.components(separatedBy: "```swift\n").dropFirst(2).map {
             $0.components(separatedBy: "```")[0]
         }
-        #expect(examples.count == 2)
+        #expect(examples.count == 4)
         for example in examples { #expect(code.contains(example.filter { !$0.isWhitespace }), "\(example)") }
     }
 }

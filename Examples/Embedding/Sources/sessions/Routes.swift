@@ -5,30 +5,41 @@ import KVStore
 struct Session: ResponseCodable {
     var id: String
     var user: String
-    var views: Int
+    var views: Int64
 }
 
-func makeRouter(_ node: StoreNode) -> Router<BasicRequestContext> {
-    let (router, store) = (Router(), node.store)
-    router.add(middleware: StoreErrors())
+/// The routes for the service's users.
+func addRoutes(to router: Router<BasicRequestContext>, store: StoreClient) {
+    let sessions = StorePersistDriver(store: store, prefix: "sessions/")
+    let lifetime: Duration = .seconds(3600)
 
     router.post("sessions") { request, _ in
         let session = Session(id: UUID().uuidString, user: try request.uri.queryParameters.require("user"), views: 0)
-        try await store.put("sessions/\(session.id)", value: session, ttl: .seconds(3600))
+        try await sessions.create(key: session.id, value: session, expires: lifetime)
         return session
     }
     router.get("sessions/:id") { _, context in
-        let key = "sessions/\(try context.parameters.require("id"))"
-        return try await store.update(key, as: Session.self) { session in
-            guard var session else { throw HTTPError(.notFound, message: "no such session") }
-            session.views += 1
-            return session
+        guard var session = try await sessions.get(key: context.parameters.require("id"), as: Session.self) else {
+            throw HTTPError(.notFound, message: "no such session")
         }
+        session.views = try await store.increment("views/\(session.id)", ttl: lifetime)
+        return session
+    }
+    router.put("sessions/:id") { request, context in
+        guard var session = try await sessions.get(key: context.parameters.require("id"), as: Session.self) else {
+            throw HTTPError(.notFound, message: "no such session")
+        }
+        session.user = try request.uri.queryParameters.require("user")
+        try await sessions.set(key: session.id, value: session)
+        return session
+    }
+    router.delete("sessions/:id") { _, context in
+        try await sessions.remove(key: context.parameters.require("id"))
+        return HTTPResponse.Status.noContent
     }
     router.post("counter") { _, _ in String(try await store.increment("counter")) }
     router.get("counter") { _, _ in String(try await store.get("counter", as: Int.self) ?? 0) }
-    router.get("ready") { _, _ -> HTTPResponse.Status in await node.health().isReady ? .ok : .serviceUnavailable }
-    return router
+    router.get("statistics") { _, _ in try await store.get("statistics", as: Statistics.self) }
 }
 
 /// Tells a client whether it may retry: after 503 nothing was written, whereas after 504 the write may take effect.

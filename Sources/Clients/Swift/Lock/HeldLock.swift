@@ -52,6 +52,11 @@ public final class HeldLock: Sendable {
 
     package var notOwnerError: StoreError { loss("its key expired, or was deleted or overwritten") }
 
+    /// An owner is a random ID, a space and the label.
+    package static func label(ofOwner owner: [UInt8]) -> String {
+        String(decoding: owner.drop { $0 != UInt8(ascii: " ") }.dropFirst(), as: UTF8.self)
+    }
+
     package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
         let key = try Arguments.key(name)
         // Unmatched or empty braces would put the queue in another slot than the lock.

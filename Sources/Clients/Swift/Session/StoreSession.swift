@@ -14,6 +14,8 @@ extension StoreClient {
     public nonisolated(nonsending) func withSession<Value>(
         ttl: Duration = .seconds(10), _ body: nonisolated(nonsending) (StoreSession) async throws -> Value
     ) async throws -> Value {
+        connection.holders?.enter()
+        defer { connection.holders?.leave() }
         let session = try StoreSession(self, ttl: ttl)
         let result: Result<Value, any Error>
         do { result = .success(try await body(session)) } catch { result = .failure(error) }

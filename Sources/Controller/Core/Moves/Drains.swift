@@ -61,6 +61,19 @@ struct Drains {
             ClusterEvent.Figures(partitions: held))
     }
 
+    /// Handles a node's own request to leave. It stays a member while it runs, so that its clients keep being served.
+    func depart(_ name: String) -> Departure {
+        do throws(ControllerError) {
+            try remove(name, afterStop: true)
+            let node = try monitor.view.member(name)
+            if node.isDrained { return Departure(.drained) }
+            return Departure(.draining, "it still has \(Wording.partitions(monitor.view.holding(node.id)))")
+        } catch {
+            // After other errors the request may have been saved, and the next heartbeat repeats it.
+            return Departure(error.code == .conflict ? .rejected : .draining, error.message)
+        }
+    }
+
     private func removeAwaited(_ name: String) throws(ControllerError) {
         let id: NodeID = try NodeRegistry(store: store, monitor: monitor).reserveID()
         var record = NodeRecord(NodeInfo(id: id, name: name, address: "", peerAddress: "", incarnation: 0, boot: 0))

@@ -6,10 +6,12 @@ import KVProtocols
 /// It does not require a healthy cluster. After a full stop with one node missing, some node must become ready, or
 /// clients reach none. A missing node is itself not ready, so it matters here only if the next node depends on it.
 struct RolloutCheck {
+    private typealias Candidate = (id: NodeID, name: String)
+
     private let view: ClusterView
     private let node: NodeID
-    /// `nil` if there is no next node, or if it is already down.
-    private let next: NodeRecord?
+    /// The nodes that may be stopped next, with their names. One that is already down is not among them.
+    private let candidates: [NodeID: String]
     private let working: Set<NodeID>
     /// How many replicas each partition should have.
     private let replicas: Int
@@ -25,14 +27,22 @@ struct RolloutCheck {
     }
 
     private init(_ view: ClusterView, node: NodeID, next name: String?) {
-        (self.view, self.node) = (view, node)
-        next = view.state.members.first { $0.name == name && view.detector.isLive($0.id) }
+        self.view = view
+        self.node = node
         replicas = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
-        working = Set(
+        let working: Set<NodeID> = Set(
             view.state.members.map(\.id).filter { id in
                 guard let report = view.reports[id], report.isStopping != true else { return false }
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
+        self.working = working
+        // If every node waited for all others, none would be ready while one is missing. So the first to pass does not.
+        let isAnyNext: Bool =
+            name == Rollout.anyNode && working.contains { $0 != node && view.reports[$0]?.rollout == nil }
+        candidates = view.state.members.reduce(into: [:]) { candidates, member in
+            guard member.name == name || isAnyNext && member.id != node, view.detector.isLive(member.id) else { return }
+            candidates[member.id] = member.name
+        }
     }
 
     /// `nil` if the node has its replicas back, and the next node's partitions can do without that one.
@@ -48,7 +58,8 @@ struct RolloutCheck {
             guard system.everyone.allSatisfy(members.contains) else {
                 return "the controller's state is being re-replicated"
             }
-            if let next, system.contains(next.id), let missing = system.everyone.first(where: isMissing) {
+            for next in candidates(in: system) {
+                guard let missing = missingReplica(of: system, besides: next) else { continue }
                 return "\(next.name) cannot stop, because the controller's replica on \(view.name(of: missing)) is down"
             }
         }
@@ -63,8 +74,9 @@ struct RolloutCheck {
     private func obstacle(in index: Int, of map: ClusterMap, leader: LeaderReport?) -> String? {
         let partition: Membership = map.partitions[index]
         var needed: [NodeID] = []
-        if let next, partition.contains(next.id) {
-            if let missing = partition.everyone.first(where: isMissing) {
+        let nextNodes: [Candidate] = candidates(in: partition)
+        for next in nextNodes {
+            if let missing = missingReplica(of: partition, besides: next) {
                 return
                     "\(next.name) cannot stop, because partition \(index) lacks its replica on \(view.name(of: missing))"
             }
@@ -72,8 +84,9 @@ struct RolloutCheck {
             guard min(partition.members.count, partition.previous?.count ?? .max) >= replicas else {
                 return "\(next.name) cannot stop, because replicas are being added to partition \(index)"
             }
-            needed = partition.everyone.filter { working.contains($0) && $0 != next.id }
-        } else if partition.contains(node),
+            needed += partition.everyone.filter { working.contains($0) && $0 != next.id }
+        }
+        if nextNodes.isEmpty, partition.contains(node),
             partition.canWork(with: partition.everyone.filter(working.contains), policy: map.unsizedPolicy)
         {
             needed = [node]
@@ -91,9 +104,13 @@ struct RolloutCheck {
         }
     }
 
+    private func candidates(in partition: Membership) -> [Candidate] {
+        partition.everyone.compactMap { id in candidates[id].map { (id, $0) } }
+    }
+
     /// The next node's own state does not matter, nor does that of a data directory that it has lost.
-    private func isMissing(_ replica: NodeID) -> Bool {
-        !working.contains(replica) && view.name(of: replica) != next?.name
+    private func missingReplica(of partition: Membership, besides next: Candidate) -> NodeID? {
+        partition.everyone.first { !working.contains($0) && view.name(of: $0) != next.name }
     }
 
     private func isUnlinked(_ peer: NodeID) -> Bool {

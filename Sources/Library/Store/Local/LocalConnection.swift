@@ -31,6 +31,8 @@ struct LocalConnection: StoreConnection {
     let frontEnd: LocalFrontEnd
     let timeout: Duration
 
+    var holders: Holders? { frontEnd.holders }
+
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 
     /// Repeats `body` by the same rules as a remote call.

@@ -19,16 +19,19 @@ final class LocalFrontEnd: NodeHost {
         "a new cluster needs all its nodes running, with the same members in the same order"
 
     let hasNoPredecessor: Bool
+    let departure = DepartureRequest()
+    let holders = Holders()
     private let node: String
     private let state = Mutex(State())
+    private let isStopping = Atomic(false)
 
     init(node: String, hasNoPredecessor: Bool) { (self.node, self.hasNoPredecessor) = (node, hasNoPredecessor) }
 
     /// `nil` unless the node serves.
     var listener: LocalListener? { state.locked { $0.listener } }
 
-    func listener(for service: KeyService, corruption: @escaping @Sendable () -> String?) -> any Service {
-        LocalListener(service, corruption: corruption) { listener in
+    func listener(for service: KeyService, checks: HostChecks) -> any Service {
+        LocalListener(service, checks: checks) { listener in
             self.state.locked { $0 = State(listener: listener) }
         }
     }
@@ -36,7 +39,13 @@ final class LocalFrontEnd: NodeHost {
     func startIsDelayed(by condition: NodeCondition) { state.locked { $0.delay = condition } }
 
     /// Forgets the last run.
-    func reset() { state.locked { $0 = State() } }
+    func reset() {
+        state.locked { $0 = State() }
+        isStopping.store(false, ordering: .relaxed)
+    }
+
+    /// Takes the instance out of service. Calls still work.
+    func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
     /// - Throws: an error that permits a retry, unless the node serves.
     func openListener(isWrite: Bool) throws(StoreError) -> LocalListener {
@@ -66,11 +75,13 @@ final class LocalFrontEnd: NodeHost {
         var problems = zip(status.reasonCodes, status.reasons).map { code, reason in
             Problem(code: code, description: code == "no_map" ? "\(reason); \(Self.foundingHint)" : reason)
         }
-        if let finding = listener.corruption() {
+        if let finding = listener.checks.corruption() {
             let code = NodeCondition.Code.backendCorrupt.rawValue
             problems.insert(Problem(code: code, description: "the backend is corrupt: \(finding)"), at: 0)
         }
-        return StoreNode.Health(isReady: status.isReady, problems: problems, hasJoined: status.mapEpoch > 0)
+        let obstacle = isStopping.load(ordering: .relaxed) ? "the node is stopping" : listener.checks.rolloutObstacle()
+        return StoreNode.Health(
+            isReady: status.isReady, problems: problems, obstacle: obstacle, hasJoined: status.mapEpoch > 0)
     }
 }
 

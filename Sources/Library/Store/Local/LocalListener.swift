@@ -1,4 +1,5 @@
 import KVClient
+import KVServer
 import KVService
 import KVSystem
 import ServiceLifecycle
@@ -23,16 +24,15 @@ final class LocalListener: Service {
     }
 
     let service: KeyService
-    let corruption: @Sendable () -> String?
+    let checks: HostChecks
     private let publish: @Sendable (LocalListener?) -> Void
     private let state = Mutex(State())
 
     /// - Parameter publish: called with the listener when it opens, and with `nil` when it closes.
-    init(
-        _ service: KeyService, corruption: @escaping @Sendable () -> String?,
-        publish: @escaping @Sendable (LocalListener?) -> Void
-    ) {
-        (self.service, self.corruption, self.publish) = (service, corruption, publish)
+    init(_ service: KeyService, checks: HostChecks, publish: @escaping @Sendable (LocalListener?) -> Void) {
+        self.service = service
+        self.checks = checks
+        self.publish = publish
     }
 
     func run() async {

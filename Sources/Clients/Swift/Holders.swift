@@ -1,0 +1,14 @@
+internal import Synchronization
+
+/// Counts the calls of `withLock` and `withSession` that have not returned. A node in the same process waits for them
+/// before it stops, because they need it to release their keys.
+package final class Holders: Sendable {
+    private let running = Atomic(0)
+
+    package init() {}
+
+    package var count: Int { running.load(ordering: .relaxed) }
+
+    func enter() { running.add(1, ordering: .relaxed) }
+    func leave() { running.subtract(1, ordering: .relaxed) }
+}

@@ -1,0 +1,47 @@
+package import KVProtocols
+import KVSystem
+import Synchronization
+
+/// A node's request to leave its cluster, which its heartbeats repeat while a caller waits for the outcome.
+///
+/// A heartbeat needs no admin token, and can speak only for its own node.
+package final class DepartureRequest: HeartbeatContributor {
+    private struct State {
+        var callers: Int = 0
+        var progress = Departure(.draining, "no controller has responded")
+
+        /// After a rejection, a further heartbeat could start a drain that the caller believes was rejected.
+        var isAsking: Bool { callers > 0 && progress.state == .draining }
+    }
+
+    private let state = Mutex(State())
+
+    package init() {}
+
+    /// The controller's latest response.
+    package var progress: Departure { state.locked { $0.progress } }
+
+    /// Each call needs one of `end`.
+    package func begin() {
+        state.locked { state in
+            if state.callers == 0 { state = State() }
+            state.callers += 1
+        }
+    }
+
+    /// A drain that has started continues.
+    package func end() { state.locked { $0.callers -= 1 } }
+
+    func fill(_ heartbeat: inout Heartbeat) {
+        if state.locked({ $0.isAsking }) { heartbeat.isLeaving = true }
+    }
+
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
+        guard heartbeat.isLeaving == true, let reply, reply.isRelay != true else { return }
+        let ignored: String =
+            reply.verdict == .refused
+            ? "the controller rejects this node: \(reply.reason)"
+            : "the controller has not accepted the request; one before release 0.5.0 needs `kv remove`"
+        state.locked { if $0.isAsking { $0.progress = reply.departure ?? Departure(.draining, ignored) } }
+    }
+}
