@@ -90,6 +90,8 @@ import Testing
         try cluster.run(30_000)
         #expect(try leave(1) == Departure(.drained))
         #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == false)
+        let error = #expect(throws: ControllerError.self) { try cluster.core.invite("worker2", seconds: 60) }
+        #expect("\(try #require(error))".contains("Keep it stopped"))
         cluster.fake.nodes[1].isUp = false
         try cluster.run(10_000)
         #expect(cluster.core.clusterMap?.node(id) == nil)

@@ -219,7 +219,7 @@ class Client(_BaseClient):
         A batch is not atomic, so check the `error` of every result. Operations on the same key run in order. If the
         server rejects an operation as invalid, such as an oversized value, it rejects the whole request.
 
-        Cost: one request per 1000 operations or 2 MiB of values, plus retries.
+        Cost: one request per 1000 operations or 2 MiB of values, plus retries. `timeout` applies to each request.
 
         Raises:
             Invalid: an operation is malformed. Nothing was sent.

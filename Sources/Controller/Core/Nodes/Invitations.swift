@@ -184,6 +184,9 @@ struct Invitations {
         if let known = view.state.node(named: name) {
             guard !known.isRemoved else { return nil }
             if kind == .replacing { return Self.obstacle(toReplacing: known, view) }
+            if known.isRemoving {
+                return "The node \(name) is being removed. Keep it stopped until kv nodes no longer lists it"
+            }
             return "The name \(name) is taken by the node at \(known.address). Choose another name, or first run kv "
                 + "remove \(name)"
                 + (view.isJoined(known.info) ? ". To replace that node, run kv invite \(name) --replace" : "")

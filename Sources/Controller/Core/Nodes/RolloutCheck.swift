@@ -66,7 +66,7 @@ struct RolloutCheck {
         let lost: [NodeID] = view.state.former.filter { $0.name == view.name(of: node) }.map(\.id)
         let rebuilding: Int = map.partitions.count { partition in lost.contains(where: partition.contains) }
         guard rebuilding == 0 else {
-            return "this node lost its data, and has yet to be replaced in \(Wording.partitions(rebuilding))"
+            return "this node lost its data, and is rebuilding \(Wording.partitions(rebuilding))"
         }
         return view.leaders().enumerated().lazy.compactMap { obstacle(in: $0, of: map, leader: $1) }.first
     }

@@ -72,8 +72,9 @@ final class LocalFrontEnd: NodeHost {
             let blocked = Problem(code: NodeCondition.Code.eventLoopBlocked.rawValue, description: "\(error)")
             return StoreNode.Health(isReady: false, problems: [self.listener === listener ? blocked : stopped])
         }
+        let mayBeNew: Bool = !status.reasonCodes.contains("node_rejected")
         var problems = zip(status.reasonCodes, status.reasons).map { code, reason in
-            Problem(code: code, description: code == "no_map" ? "\(reason); \(Self.foundingHint)" : reason)
+            Problem(code: code, description: code == "no_map" && mayBeNew ? "\(reason); \(Self.foundingHint)" : reason)
         }
         if let finding = listener.checks.corruption() {
             let code = NodeCondition.Code.backendCorrupt.rawValue
