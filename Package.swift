@@ -323,7 +323,7 @@ let package = Package(
                 "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", argumentParser, logging, nioCore,
             ], path: "Tests/Simulation/ClusterSimulator", swiftSettings: strict),
         .target(
-            name: "KVBrokenEngine", dependencies: ["KVProtocols"], path: "Tests/Support/BrokenEngine",
+            name: "KVBrokenEngine", dependencies: ["KVProtocols", "KVByteStore"], path: "Tests/Support/BrokenEngine",
             swiftSettings: strict),
         .target(
             name: "KVSwiftPlugin",

@@ -12,8 +12,9 @@ public import KVProtocols
 /// `close`.
 ///
 /// **Errors.** Any error can be thrown. If `write` throws, its outcome counts as unknown, and the store is not used
-/// again until it is reopened. The exceptions are a `StorageError` with the code `.full` or `.readOnly`, after which
-/// the write is retried. Throw `.damaged` for corruption, and `.poisoned` if the store has become unusable.
+/// again until it is reopened. The exceptions are `StorageError.unavailable`, and a `StorageError` with the code
+/// `.full` or `.readOnly`, after which the write is retried. A failed `read` or `scan` fails only that call. Throw
+/// `.damaged` for corruption, and `.poisoned` if the store has become unusable.
 public protocol ByteStore: Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
@@ -43,12 +44,21 @@ public protocol ByteStore: Sendable {
 
     /// Applies all changes or none, and returns only when they would survive a power failure.
     /// - Parameter batch: in ascending order, with each key once. A `nil` value deletes the key, which may be absent. A
-    ///   batch usually has up to a thousand changes, but one that drops a partition deletes all of its keys.
+    ///   batch has up to about 160,000 changes, except that one that drops a partition deletes all of its keys.
     func write(_ batch: [(key: Bytes, value: Bytes?)]) throws
 
     /// How many bytes in the store's files are free for later writes. It may be an estimate, and runs like a `read`,
     /// about once a second. A node on a full disk counts them as free space. Default: 0.
     func reusableBytes() throws -> Int
+
+    /// The size in bytes of the data that the store keeps outside its directory. It may be an estimate, and runs like
+    /// a `read`, about once a second. Default: 0.
+    func externalBytes() throws -> Int
+
+    /// Durably deletes all data that the store keeps outside its directory. Only `close` follows, and then the
+    /// directory is deleted. It is called for the copy that a conversion has replaced, and by `kv backend verify`.
+    /// Default: nothing.
+    func deleteExternalData() throws
 
     /// Releases the store's resources. The data stays.
     func close() throws
@@ -58,6 +68,8 @@ extension ByteStore {
     public static var summary: String { name }
     public static var options: [OptionDeclaration] { [] }
     public func reusableBytes() throws -> Int { 0 }
+    public func externalBytes() throws -> Int { 0 }
+    public func deleteExternalData() throws {}
 
     /// The backend, for `Server` and `ConformanceSuite`. It keeps the store in a subdirectory called `name`.
     public static var factory: BackendFactory {
@@ -93,7 +105,7 @@ package struct ByteStoreDefinition: Sendable {
         }
         var options: [String: OptionValue] = [:]
         for option in type.options { options[option.name] = try option.value(in: context.options) }
-        let directory = StoreDirectory(in: context.path, name: type.name)
+        let directory = StoreDirectory(in: context.path, name: type.name, secrets: type.options.secrets(in: options))
         let store = try directory.open { path in try type.init(directory: path, options: options) }
         return try OrderedStore(store, in: directory)
     }

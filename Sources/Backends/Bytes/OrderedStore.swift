@@ -65,9 +65,11 @@ final class OrderedStore: RawStore {
         for partition in lastWipes.keys {
             for isMetadata in [false, true] {
                 let prefix = StoredKey.bytes(RawPlace(isMetadata: isMetadata, partition: partition))
-                try scan(from: prefix, prefix: prefix) { key, _ in
-                    changes.add(key, nil)
-                    return true
+                try beforeWriting {
+                    try scan(from: prefix, prefix: prefix) { key, _ in
+                        changes.add(key, nil)
+                        return true
+                    }
                 }
             }
         }
@@ -82,10 +84,23 @@ final class OrderedStore: RawStore {
         }
     }
 
+    /// Runs the reads that prepare a batch. If one fails, nothing was written, so the batch can be retried.
+    private func beforeWriting(_ reads: () throws -> Void) throws(StorageError) {
+        do {
+            try reads()
+        } catch {
+            var failure: StorageError = directory.failure("cannot prepare a batch", error)
+            failure.isTemporary = failure.code != .poisoned
+            throw failure
+        }
+    }
+
     private func write(_ changes: [(key: Bytes, value: Bytes?)]) throws {
         var total = count.load(ordering: .relaxed)
-        for (key, value) in changes where key.first == StoredKey.records {
-            total += (value == nil ? 0 : 1) - (try exists(key) ? 1 : 0)
+        try beforeWriting {
+            for (key, value) in changes where key.first == StoredKey.records {
+                total += (value == nil ? 0 : 1) - (try exists(key) ? 1 : 0)
+            }
         }
         let number = UInt64(max(0, total)).littleEndian
         try withUnsafeBytes(of: (number, ~number)) { value in
@@ -108,11 +123,15 @@ final class OrderedStore: RawStore {
     // MARK: The store
 
     func statistics() throws(StorageError) -> BackendStatistics {
-        let reusable: Int
-        do { reusable = try store.reusableBytes() } catch { throw directory.failure("cannot measure the store", error) }
+        let (reusable, external): (Int, Int)
+        do {
+            (reusable, external) = (try store.reusableBytes(), try store.externalBytes())
+        } catch {
+            throw directory.failure("cannot measure the store", error)
+        }
         let size = try directory.allocatedBytes()
         return BackendStatistics(
-            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: size, bytesFree: 0,
+            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: size + UInt64(clamping: external), bytesFree: 0,
             bytesReusable: min(size, UInt64(clamping: reusable)))
     }
 
@@ -142,7 +161,9 @@ final class OrderedStore: RawStore {
     }
 
     func destroy() throws(StorageError) {
+        let deletion = Result { try store.deleteExternalData() }
         try close()
+        if case .failure(let error) = deletion { throw directory.failure("cannot delete the store's data", error) }
         try directory.remove()
     }
 }

@@ -105,6 +105,7 @@ package final class RecordAdapter: StorageBackend {
                 do throws(StorageError) {
                     try RawBatch(batch).apply(to: store)
                 } catch {
+                    guard !error.isTemporary else { throw error }
                     var error = error
                     if ![.full, .readOnly, .invalid, .unsupported].contains(error.code) { error.code = .poisoned }
                     throw error

@@ -10,10 +10,16 @@ final class StoreDirectory: Sendable {
 
     private let parent: String
     private let name: String
+    private let secrets: [String]
     private let disk = SystemDisk(followsFolderLinks: true)
     private let size = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
 
-    init(in parent: String, name: String) { (self.parent, self.name) = (parent, name) }
+    /// - Parameter secrets: the option values that errors must not contain.
+    init(in parent: String, name: String, secrets: [String]) {
+        self.parent = parent
+        self.name = name
+        self.secrets = secrets
+    }
 
     private var path: String { "\(parent)/\(name)" }
     private var temporaryPath: String { "\(parent)/.backend-new" }
@@ -65,6 +71,6 @@ final class StoreDirectory: Sendable {
         var failure = error as? StorageError ?? StorageError(.io, "\(error)")
         failure.message = "\(doing): \(failure.message)"
         if failure.path.isEmpty { failure.path = path }
-        return failure
+        return failure.hiding(secrets)
     }
 }

@@ -1,7 +1,10 @@
 // Calls of Linux that Swift's Glibc module leaves out.
+#include <linux/magic.h>
+#include <stdbool.h>
 #include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/types.h>
+#include <sys/vfs.h>
 #include <sys/xattr.h>
 
 // From fcntl.h, where it hides behind _GNU_SOURCE.
@@ -27,4 +30,16 @@ static inline void kv_create_files_as(uid_t user, gid_t group) {
     setfsgid(group);
     setfsuid(user);
     if (bits >= 0) prctl(PR_SET_SECUREBITS, bits, 0, 0, 0);
+}
+
+// Whether the files under this path are lost when the machine stops.
+static inline bool kv_is_in_memory(const char *path) {
+    struct statfs disk;
+    return !statfs(path, &disk) && (disk.f_type == TMPFS_MAGIC || disk.f_type == RAMFS_MAGIC);
+}
+
+// Whether this is a directory on ext4 with at least 16 MiB free, where ENOSPC for a new name cannot mean a full disk.
+static inline bool kv_is_on_ext4_with_space(int directory) {
+    struct statfs disk;
+    return !fstatfs(directory, &disk) && disk.f_type == EXT4_SUPER_MAGIC && disk.f_bavail * disk.f_bsize >= 16 << 20;
 }

@@ -66,7 +66,10 @@ enum {
     /* The system lacks something that the engine needs. */
     KV_UNSUPPORTED = 8,
     /* Anything else. */
-    KV_IO = 9
+    KV_IO = 9,
+    /* The store cannot be used for now, as when its server restarts. The call had no effect and will have none, and the
+     * host retries it. Hosts before release 0.5.0 treat it as KV_IO. */
+    KV_UNAVAILABLE = 10
 };
 
 /* Spaces. */
@@ -223,10 +226,11 @@ typedef struct kv_backend_table {
     int32_t (*scan)(
         kv_store *store, const kv_scan *request, kv_visit visit, void *visit_context, kv_error *error);
 
-    /* Applies the operations in order, as if one after the other: 1 to about 100,000, mostly sorted by partition and key.
+    /* Applies the operations in order, as if one after the other: 1 to about 160,000, mostly sorted by partition and key.
      * They are durable when this returns KV_OK. After KV_FULL, KV_READ_ONLY, KV_INVALID and KV_UNSUPPORTED a prefix of the
      * batch was applied (all or nothing with KV_ATOMIC_BATCHES), and the store goes on working, writing too once the
-     * reason is gone. After every other code the host takes the store for poisoned. */
+     * reason is gone. After KV_UNAVAILABLE nothing was applied. After every other code the host takes the store for
+     * poisoned. */
     int32_t (*apply)(kv_store *store, const kv_operation *operations, size_t count, kv_error *error);
 
     /* Called about once a second: no scans. */
@@ -235,7 +239,7 @@ typedef struct kv_backend_table {
     /* Releases everything that belongs to the store, whatever it returns. The data stays. */
     int32_t (*close)(kv_store *store, kv_error *error);
 
-    /* Closes, and removes everything that the engine made in the folder and nothing else. */
+    /* Closes, and removes everything that the engine made, in the folder or outside it, and nothing else. */
     int32_t (*destroy)(kv_store *store, kv_error *error);
 } kv_backend_table;
 
@@ -256,7 +260,9 @@ enum {
     KV_OPTION_NUMBER = 1,
     /* true or false. */
     KV_OPTION_BOOLEAN = 2,
-    KV_OPTION_STRING = 3
+    KV_OPTION_STRING = 3,
+    /* A string that the host never prints, such as a password. Its default_value is empty. It needs release 0.5.0. */
+    KV_OPTION_SECRET = 4
 };
 
 #define KV_MAXIMUM_OPTIONS 256

@@ -34,7 +34,7 @@ enum ExportedOptions {
         var result = kv_option_declaration()
         (result.name, result.summary) = (lasting(option.name), lasting(option.summary))
         result.default_value = lasting(option.defaultValue.text)
-        result.type = UInt32(KV_OPTION_STRING)
+        result.type = UInt32(option.isSecret ? KV_OPTION_SECRET : KV_OPTION_STRING)
         switch option.kind {
         case .integer(let range):
             (result.type, result.minimum, result.maximum) = (

@@ -168,7 +168,7 @@ private func answer(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(
                 $0.copyBytes(from: failure.cause.utf8.prefix($0.count - 1))
             }
         }
-        return failure.code.exported
+        return failure.isTemporary ? Int32(KV_UNAVAILABLE) : failure.code.exported
     }
 }
 

@@ -96,6 +96,14 @@ final class Folder: Sendable {
                 .foreign, "a key's path is a directory instead of a file; move the directory away",
                 cause: String(cString: strerror(code)), path: "\(target.path)/\(String(cString: newName))")
         }
+        if code == ENOSPC, kv_is_on_ext4_with_space(target.descriptor) {
+            throw StorageError(
+                .full,
+                """
+                the directory has reached the file system's limit of entries, although the disk has space; delete \
+                keys, change the backend to lmdb, or raise the limit (tune2fs -O large_dir, max_dir_size_kb)
+                """, cause: String(cString: strerror(code)), path: target.path)
+        }
         throw .system(code, "cannot rename a file", path: "\(target.path)/\(String(cString: newName))")
     }
 

@@ -187,7 +187,7 @@ extension StorageError {
                 .unsupported,
                 """
                 \(doing): this file system does not support user extended attributes; put the directory on ext4, \
-                XFS, Btrfs or APFS, or use the sqlite or lmdb backend
+                XFS or Btrfs, or use the sqlite or lmdb backend
                 """, cause: cause, path: path)
         default:
             return StorageError(.io, doing, cause: cause, path: path)

@@ -66,7 +66,7 @@ extension LMDBEnvironment {
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
         defer { mdb_env_close(handle) }
         try LMDBError.check(mdb_env_set_mapsize(handle, mapSize))
-        try LMDBError.check(mdb_env_open(handle, file, UInt32(MDB_NOSUBDIR | MDB_NOLOCK), 0o600))
+        try LMDBError.checkOpening(mdb_env_open(handle, file, UInt32(MDB_NOSUBDIR | MDB_NOLOCK), 0o600))
         try LMDBGuard.closeOnExec(handle)
         var descriptor: mdb_filehandle_t = -1
         try LMDBError.check(mdb_env_get_fd(handle, &descriptor))

@@ -19,6 +19,8 @@ struct LMDBError: Error {
     /// Only some bytes of a commit were written, which happens when space runs out.
     static let partialWrite = LMDBError(code: .min + 4)
 
+    static let noSharedMaps = LMDBError(code: .min + 5)
+
     /// A block of the file can't be read, or a page made LMDB crash; see `LMDBGuard`.
     static let unreadable = LMDBError(code: kv_unreadable)
 
@@ -26,6 +28,9 @@ struct LMDBError: Error {
     static func check(_ code: Int32) throws(LMDBError) {
         guard code == MDB_SUCCESS else { throw LMDBError(code: code) }
     }
+
+    /// For the result of `mdb_env_open`. Its arguments are valid, so `EINVAL` is how some file systems reject a map.
+    static func checkOpening(_ code: Int32) throws(LMDBError) { try check(code == EINVAL ? noSharedMaps.code : code) }
 
     var isMapFull: Bool { code == MDB_MAP_FULL }
     var isUnreadable: Bool { code == kv_unreadable }
@@ -57,6 +62,8 @@ struct LMDBError: Error {
                 .readOnly, "\(doing): the directory is not writable; check its owner, mode and mount options",
                 cause: text,
                 path: path)
+        case ENODEV, LMDBError.noSharedMaps.code:
+            return .noSharedMaps(cause: code == ENODEV ? text : "EINVAL", path: path)
         case LMDBError.cutOff.code:
             return StorageError(
                 .damaged,

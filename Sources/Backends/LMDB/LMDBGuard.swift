@@ -19,7 +19,7 @@ enum LMDBGuard {
         // A file that is long enough for both meta pages is a database with a corrupt header, not a foreign file.
         var status = stat()
         if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 { throw .torn }
-        try LMDBError.check(code)
+        try LMDBError.checkOpening(code)
         try closeOnExec(environment)
         // LMDB downgrades its lock at the end of the call, so a table that was detached during it is not protected.
         guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }

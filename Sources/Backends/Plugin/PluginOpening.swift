@@ -3,7 +3,10 @@ import KVProtocols
 
 /// Opens an engine's store: texts of the configuration become C strings for the time of the call.
 enum PluginOpening {
-    static func open(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) -> OpaquePointer {
+    /// - Returns: the store, and the values of its secret options.
+    static func open(
+        _ library: PluginLibrary, _ context: BackendContext
+    ) throws(StorageError) -> (handle: OpaquePointer, secrets: [String]) {
         let options = context.options.filter { $0.key != PluginBackend.libraryOption }.sorted { $0.key < $1.key }
         var texts = Texts()
         let path = try texts.append(context.path, "the path of the data directory")
@@ -18,6 +21,7 @@ enum PluginOpening {
             throw StorageError(
                 .invalid, "the number of partitions must be 1 to \(Slot.count), not \(context.partitions)")
         }
+        let secrets: [String] = declarations.secrets(in: context.options)
         var error = kv_error()
         var handle: OpaquePointer?
         let code = texts.bytes.withUnsafeBufferPointer { bytes -> Int32 in
@@ -33,7 +37,8 @@ enum PluginOpening {
         }
         guard code == Int32(KV_OK) else {
             throw StorageError(
-                pluginCode: code, error, doing: "cannot open the store", type: library.type, path: context.path)
+                pluginCode: code, error, doing: "cannot open the store", type: library.type, path: context.path
+            ).hiding(secrets)
         }
         guard let handle else {
             throw StorageError(
@@ -43,7 +48,7 @@ enum PluginOpening {
                 author
                 """, path: context.path)
         }
-        return handle
+        return (handle, secrets)
     }
 
     /// Texts one after the other, each with its final NUL.

@@ -22,10 +22,13 @@ enum PluginOptions {
     }
 
     private static func declaration(_ raw: kv_option_declaration) -> OptionDeclaration? {
-        guard let name = PluginText.bounded(raw.name, 64), let kind = kind(raw),
-            let value = PluginText.bounded(raw.default_value, 1024).flatMap(kind.parse)
-        else { return nil }
-        let option = OptionDeclaration(name, kind, default: value, summary: PluginText.bounded(raw.summary, 1024) ?? "")
+        guard let name = PluginText.bounded(raw.name, 64) else { return nil }
+        let summary: String = PluginText.bounded(raw.summary, 1024) ?? ""
+        if raw.type == UInt32(KV_OPTION_SECRET) { return OptionDeclaration(secret: name, summary: summary) }
+        guard let kind = kind(raw), let value = PluginText.bounded(raw.default_value, 1024).flatMap(kind.parse) else {
+            return nil
+        }
+        let option = OptionDeclaration(name, kind, default: value, summary: summary)
         return option.accepts(value) ? option : nil
     }
 

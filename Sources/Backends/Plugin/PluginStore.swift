@@ -9,15 +9,16 @@ final class PluginStore: RawStore, @unchecked Sendable {
     private let library: PluginLibrary
     private let path: String
     private let handle: OpaquePointer
+    private let secrets: [String]
 
     /// - Throws: the library's error, and `.io` when it reports success without a store.
     init(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) {
-        handle = try PluginOpening.open(library, context)
+        (handle, secrets) = try PluginOpening.open(library, context)
         (self.library, path) = (library, context.path)
     }
 
     /// How an error begins for a result that the interface does not allow.
-    var violation: String { "the plugin \(library.type) violates the contract in kv_backend.h" }
+    var violation: String { "the plugin \(library.type) violates the contract of a backend" }
 
     func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         struct Sink { let found: (Bytes) -> Void }
@@ -97,7 +98,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
         var error = kv_error()
         let code = body(&error)
         guard code != Int32(KV_OK) else { return }
-        throw StorageError(pluginCode: code, error, doing: "\(doing)", type: library.type, path: path)
+        throw StorageError(pluginCode: code, error, doing: "\(doing)", type: library.type, path: path).hiding(secrets)
     }
 
     private func violated(_ what: String) -> StorageError {

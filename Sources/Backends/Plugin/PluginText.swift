@@ -45,7 +45,7 @@ extension StorageError {
             case Int(KV_FOREIGN): .foreign
             case Int(KV_INVALID): .invalid
             case Int(KV_UNSUPPORTED): .unsupported
-            case Int(KV_IO): .io
+            case Int(KV_IO), Int(KV_UNAVAILABLE): .io
             default: nil
             }
         let text = PluginText.field(error.message)
@@ -53,5 +53,6 @@ extension StorageError {
         self.init(
             known ?? .io, "the plugin \(type): \(doing): \(text.isEmpty ? "no reason given" : text)",
             cause: known == nil ? "unknown code \(code)\(cause.isEmpty ? "" : ", \(cause)")" : cause, path: path)
+        isTemporary = code == Int32(KV_UNAVAILABLE)
     }
 }

@@ -117,9 +117,10 @@ public enum BackendRegistry {
             guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
                 return backend
             }
-            return try SplittingBackend(backend, partitions: context.partitions) { () throws(StorageError) in
+            return try SplittingBackend(backend, partitions: context.partitions, hasBegun: hasSplitValues) {
+                () throws(StorageError) in
                 try FolderMarker.noteSplitValues(in: context.path)
-                return (.random(in: .min ... .max), .random(in: .min ... .max))
+                return .random(in: .min ... .max)
             }
         } catch {
             try backend.close()

@@ -27,6 +27,8 @@ struct SQLiteError: Error {
 
     /// `SQLITE_IOERR_SHMSIZE`, a macro that Swift can't import: the index beside the log can't grow, for want of space.
     private static let noSpaceForIndex = SQLITE_IOERR | 19 << 8
+    /// `SQLITE_IOERR_SHMMAP`, the same.
+    private static let failedMap = SQLITE_IOERR | 21 << 8
     /// `SQLITE_IOERR_FSYNC`, the same.
     private static let failedSync = SQLITE_IOERR | 4 << 8
 
@@ -90,6 +92,8 @@ struct SQLiteError: Error {
                 \(doing): another process, such as a sqlite3 shell, has an open transaction on the database; run \
                 COMMIT or ROLLBACK there, or stop that process
                 """, cause: cause, path: path)
+        case _ where code == SQLiteError.failedMap && systemNumber != ENOMEM:
+            return .noSharedMaps(cause: cause, path: path)
         case SQLITE_TOOBIG:
             return StorageError(.invalid, "\(doing): a value is too long for SQLite", cause: cause, path: path)
         default:

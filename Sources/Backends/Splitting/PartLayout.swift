@@ -6,6 +6,9 @@ import KVProtocols
 /// 24 little-endian bytes. A part's key is `~~SECRET/OWNER/VERSION-CHECKSUM-COUNT/INDEX{TAG}`, where OWNER is a hash of
 /// the key and TAG selects the partition. Clients never learn the secret, so their keys and values cannot be mistaken
 /// for parts or stubs. Each value has its own part keys, so the old one is intact until its stub is replaced.
+///
+/// From release 0.5.0 on, a new secret ends with `signature`, so a stub is recognized even if the secret is lost. A
+/// client's value that looks like such a stub is itself stored as a part.
 struct PartLayout: Sendable {
     struct Stub {
         var checksum: UInt32
@@ -14,6 +17,24 @@ struct PartLayout: Sendable {
 
     static let secretLength = 16
     static let stubLength = secretLength + 8
+
+    private static let signature: [UInt8] = [0xFF, 0x6B, 0x76, 0x73, 0x74, 0x75, 0x62, 0xFE]
+
+    static func newSecret(_ random: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: random.littleEndian) { Array($0) } + signature
+    }
+
+    static func hasSignature(_ value: [UInt8]?) -> Bool {
+        guard let value, value.count == stubLength else { return false }
+        return value[8..<secretLength].elementsEqual(signature)
+    }
+
+    /// Whether the key has the form of a part's, with any secret.
+    static func resemblesPart(_ key: Key) -> Bool {
+        let fields: [ArraySlice<UInt8>] = key.bytes.dropFirst(2).split(separator: UInt8(ascii: "/"))
+        return fields.count == 4 && fields[0].count >= secretLength && key.bytes.last == UInt8(ascii: "}")
+            && (fields[0] + fields[1]).allSatisfy("0123456789abcdef".utf8.contains)
+    }
 
     let secret: [UInt8]
     /// Begins the key of every part.

@@ -17,7 +17,7 @@ package final class SplittingBackend: StorageBackend {
     private let backend: any StorageBackend
     private let partitions: Int
     private let partLength: Int
-    private let begin: @Sendable () throws(StorageError) -> (UInt64, UInt64)
+    private let begin: @Sendable () throws(StorageError) -> UInt64
     /// Set before the first part is written.
     private let layout = Mutex<PartLayout?>(nil)
     /// Held during a batch.
@@ -25,17 +25,22 @@ package final class SplittingBackend: StorageBackend {
     private let partCount = Atomic(0)
 
     /// Lists the stored parts. The caller closes `backend` if this throws.
-    /// - Parameter begin: called before the first value is split. It returns 128 random bits.
+    /// - Parameters:
+    ///   - hasBegun: whether `begin` has been called for this store before.
+    ///   - begin: called before the first value is split. It returns a random number.
     package init(
-        _ backend: any StorageBackend, partitions: Int,
-        begin: @escaping @Sendable () throws(StorageError) -> (UInt64, UInt64)
+        _ backend: any StorageBackend, partitions: Int, hasBegun: Bool = false,
+        begin: @escaping @Sendable () throws(StorageError) -> UInt64
     ) throws(StorageError) {
         (self.backend, self.partitions, self.begin) = (backend, partitions, begin)
         var capabilities = backend.capabilities
         partLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
         capabilities.maximumValueLength = Self.longestValue
         self.capabilities = capabilities
-        guard let secret = try backend.metadata(.node, Self.secretName) else { return }
+        guard let secret = try backend.metadata(.node, Self.secretName) else {
+            if hasBegun { try requireNoParts() }
+            return
+        }
         guard secret.count == PartLayout.secretLength else {
             throw StorageError(.damaged, "the backend's metadata about long values is unreadable")
         }
@@ -47,9 +52,30 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
+    /// Without the secret, the stubs of earlier releases would pass for values, and all parts for keys.
+    private func requireNoParts() throws(StorageError) {
+        for number in 0..<partitions {
+            var request = ScanRequest(
+                partition: PartitionID(UInt16(number)), prefix: Array("~~".utf8), limit: BackendLoad.scanRecords,
+                values: false)
+            while true {
+                let page: ScanPage = try backend.scan(request)
+                guard !page.entries.contains(where: { PartLayout.resemblesPart($0.key) }) else { throw Self.lostSecret }
+                if page.isLast { break }
+                request.after = try Self.continuation(of: page, after: request.after)
+            }
+        }
+    }
+
+    private static let lostSecret = StorageError(
+        .damaged,
+        "the backend has lost its metadata about long values; restore the data directory, or "
+            + StorageError.rebuildAdvice)
+
     private func list(_ partition: PartitionID, _ layout: PartLayout, into index: inout PartIndex) throws(StorageError)
     {
-        var request = ScanRequest(partition: partition, prefix: layout.prefix, limit: 4_096, values: false)
+        var request = ScanRequest(
+            partition: partition, prefix: layout.prefix, limit: BackendLoad.scanRecords, values: false)
         do throws(StorageError) {
             while true {
                 let page = try backend.scan(request)
@@ -78,7 +104,8 @@ package final class SplittingBackend: StorageBackend {
     }
 
     private func complete(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        guard stored?.value?.count == PartLayout.stubLength, let layout = layout.withLock({ $0 }) else { return stored }
+        guard stored?.value?.count == PartLayout.stubLength else { return stored }
+        guard let layout = layout.withLock({ $0 }) else { return try ordinary(stored) }
         // A batch may be replacing the parts. The last attempt excludes batches, so its failure is real.
         if let record = try join(stored, partition, key, layout) { return record }
         if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
@@ -90,11 +117,17 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
+    /// - Throws: `.damaged` for the stub of another secret than this store's.
+    private func ordinary(_ stored: Record?) throws(StorageError) -> Record? {
+        guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
+        return stored
+    }
+
     /// The whole record, or `stored` if it is not a stub. The outer `nil` means that a part is missing or wrong.
     private func join(
         _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
     ) throws(StorageError) -> Record?? {
-        guard var record = stored, let stub = layout.stub(in: record) else { return .some(stored) }
+        guard var record = stored, let stub = layout.stub(in: record) else { return .some(try ordinary(stored)) }
         let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
         var value: [UInt8] = []
         for index in 0..<Int(stub.count) {
@@ -111,21 +144,24 @@ package final class SplittingBackend: StorageBackend {
         var request = request
         while true {
             let stored = try backend.scan(request)
-            guard let layout = layout.withLock({ $0 }) else { return stored }
+            let layout: PartLayout? = layout.withLock { $0 }
+            guard layout != nil || stored.entries.contains(where: { PartLayout.hasSignature($0.record?.value) }) else {
+                return stored
+            }
             let page = try visible(stored, request, layout)
-            guard page.entries.isEmpty, !page.isLast else { return page }
+            guard page.entries.isEmpty, !page.isLast, let layout else { return page }
             let last = try Self.continuation(of: stored, after: request.after)
             request.after = last.hasPrefix(layout.prefix) ? max(last, layout.end) : last
         }
     }
 
-    private func visible(_ stored: ScanPage, _ request: ScanRequest, _ layout: PartLayout) throws(StorageError)
+    private func visible(_ stored: ScanPage, _ request: ScanRequest, _ layout: PartLayout?) throws(StorageError)
         -> ScanPage
     {
         var (entries, bytes) = ([ScanPage.Entry](), 0)
-        for var entry in stored.entries where !entry.key.hasPrefix(layout.prefix) {
+        for var entry in stored.entries where !(layout.map { entry.key.hasPrefix($0.prefix) } ?? false) {
             guard bytes < Self.pageBytes else { return ScanPage(entries: entries, isLast: false) }
-            if layout.stub(in: entry.record) != nil {
+            if layout?.stub(in: entry.record) != nil || PartLayout.hasSignature(entry.record?.value) {
                 do throws(StorageError) {
                     guard let record = try complete(entry.record, request.partition, entry.key) else { continue }
                     entry.record = record
@@ -145,7 +181,7 @@ package final class SplittingBackend: StorageBackend {
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.longestValue)
         try index.withLock { index throws(StorageError) in
-            guard !index.isEmpty || batch.contains(where: isLong) else { return try backend.apply(batch) }
+            guard !index.isEmpty || batch.contains(where: needsSplit) else { return try backend.apply(batch) }
             let layout = try requireLayout()
             var operations: [StorageOperation] = []
             // Parts are indexed before they are written and until they are surely gone, because a batch can fail
@@ -166,13 +202,14 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    private func isLong(_ operation: StorageOperation) -> Bool {
-        if case .put(_, _, let record) = operation { record.value?.count ?? 0 > partLength } else { false }
+    private func needsSplit(_ operation: StorageOperation) -> Bool {
+        guard case .put(_, _, let record) = operation else { return false }
+        return record.value?.count ?? 0 > partLength || PartLayout.hasSignature(record.value)
     }
 
     private func requireLayout() throws(StorageError) -> PartLayout {
         if let known = layout.withLock({ $0 }) { return known }
-        let secret = withUnsafeBytes(of: try begin()) { Array($0) }
+        let secret: [UInt8] = PartLayout.newSecret(try begin())
         try backend.apply([.metadata(.node, Self.secretName, secret)])
         let new = PartLayout(secret: secret, partitions: partitions)
         layout.withLock { $0 = new }
@@ -191,7 +228,7 @@ package final class SplittingBackend: StorageBackend {
         let owner = layout.owner(key)
         var obsolete = index.keys(partition, owner)
         var operations = [operation]
-        if case .put(_, _, let record) = operation, let value = record.value, value.count > partLength {
+        if case .put(_, _, let record) = operation, let value = record.value, needsSplit(operation) {
             let parts = stride(from: 0, to: value.count, by: partLength).map { value[$0...].prefix(partLength) }
             let stub = PartLayout.Stub(checksum: record.checksum, count: UInt32(parts.count))
             let partKey = layout.partKeys(of: key, in: partition, record.version, stub)

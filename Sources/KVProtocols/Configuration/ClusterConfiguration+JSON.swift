@@ -1,12 +1,16 @@
-internal import KVProtocols
+package import KVProtocols
 
 extension ClusterConfiguration {
     /// The effective configuration as JSON with every value written out, members in a fixed order, a newline at the
     /// end. Reading it again gives an equal configuration.
-    public var json: String {
+    public var json: String { json(hidingSecretsOf: []) }
+
+    /// `json` for printing, without the secret options of these backends. This loads the libraries of plugins.
+    package func json(hidingSecretsOf backends: [BackendFactory]) -> String {
         JSONNode.Value.members([
-            ("cluster", cluster), ("controller", controller?.value ?? .members([("embedded", .boolean(true))])),
-            ("nodes", .list(nodes.map(\.value))),
+            ("cluster", cluster),
+            ("controller", controller?.value(backends) ?? .members([("embedded", .boolean(true))])),
+            ("nodes", .list(nodes.map { $0.value(backends) })),
         ]).printed() + "\n"
     }
 
@@ -41,19 +45,19 @@ extension ClusterConfiguration {
 }
 
 extension ControllerConfiguration {
-    fileprivate var value: JSONNode.Value {
+    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
         .members([
             ("listen", .string(listen.description)),
             ("advertise", .string(advertise.description)),
             ("public_url", .string(publicURL)),
-            ("backend", backend.value),
+            ("backend", backend.value(backends)),
             ("log", log.value),
         ])
     }
 }
 
 extension NodeConfiguration {
-    fileprivate var value: JSONNode.Value {
+    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("name", .string(name)),
             ("listen", .string(listen.description)),
@@ -73,7 +77,7 @@ extension NodeConfiguration {
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
         if let httpThreads { members.append(("http_threads", .whole(httpThreads))) }
         members += [
-            ("weight", .integer(Int64(weight))), ("backend", backend.value), ("limits", limits.value),
+            ("weight", .integer(Int64(weight))), ("backend", backend.value(backends)), ("limits", limits.value),
             ("log", log.value),
         ]
         return .members(members)
@@ -90,8 +94,9 @@ extension RedisConfiguration {
 }
 
 extension BackendConfiguration {
-    fileprivate var value: JSONNode.Value {
-        let shown = options.filter { library == nil || $0.key != BackendFactory.libraryOption }
+    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
+        let secrets: Set<String> = backends.first { $0.type == type }?.secretNames(among: options) ?? []
+        let shown = options.masking(secrets).filter { library == nil || $0.key != BackendFactory.libraryOption }
         let options = shown.sorted { $0.key < $1.key }.map { name, option -> (String, JSONNode.Value) in
             switch option {
             case .string(let value): (name, .string(value))

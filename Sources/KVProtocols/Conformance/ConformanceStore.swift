@@ -26,6 +26,18 @@ public final class ConformanceStore {
         }
         folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         backend = try suite.factory.open(ConformanceStore.context(suite, folder))
+        do {
+            try requireEmpty()
+        } catch {
+            discard(isInDirectory: true)
+            throw error
+        }
+    }
+
+    private func requireEmpty() throws {
+        let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
+        let isEmpty: Bool = try blaming(.absentKey) { try ownership.content().isEmpty }
+        guard isEmpty else { throw ConformanceFailure(StoreOwnership.notEmpty.message) }
     }
 
     private static func context(_ suite: ConformanceSuite, _ folder: String) -> BackendContext {
@@ -63,9 +75,29 @@ public final class ConformanceStore {
         }
     }
 
-    func discard() {
+    /// - Parameter isInDirectory: whether it is enough to remove the directory. Otherwise the store is destroyed.
+    func discard(isInDirectory: Bool = false) {
+        if !isInDirectory, (try? backend.destroy()) == nil {
+            // The case has closed or poisoned it.
+            try? backend.close()
+            suite.deleteStore(in: folder)
+        }
         do { try backend.close() } catch { /* The case has said what matters; the folder goes either way. */  }
         FileTree.remove(folder)
+    }
+
+    /// Adds the mistake that usually causes it to any failure of `steps`.
+    func blaming<Value>(_ mistake: Mistake, _ steps: () throws -> Value) throws -> Value {
+        do {
+            return try steps()
+        } catch let skip as ConformanceSkip {
+            throw skip
+        } catch let error as StorageError where error.code == .damaged {
+            // Its message is for operators, and would suggest a repair.
+            throw ConformanceFailure(mistake.explaining("the backend returned other bytes than were written"))
+        } catch {
+            throw ConformanceFailure(mistake.explaining("\(error)"))
+        }
     }
 
     // MARK: Short forms

@@ -5,11 +5,13 @@ public import KVProtocols
 ///     let suite = ConformanceSuite(MyBackend.factory)
 ///     for test in ConformanceSuite.cases { try suite.run(test) }
 ///
-/// Each case gets a folder and a store of its own, so cases may run in any order and at the same time.
+/// Each case gets a folder and a store of its own, so cases may run in any order and at the same time. If the
+/// options name a store outside the folder, it must be empty, and cases must run one at a time.
 public struct ConformanceSuite: Sendable {
     /// Every case, in the order in which failures are best repaired.
     public static let cases: [ConformanceCase] =
-        pointCases + limitCases + scanCases + wipeCases + metadataCases + keyCases + reopenCases + errorCases
+        basicCases + pointCases + limitCases + scanCases + wipeCases + metadataCases + keyCases + reopenCases
+        + errorCases
         + churnCases
         + concurrencyCases + randomCases + damageCases + crashCases + faultCases + longCases
 
@@ -77,10 +79,13 @@ public struct ConformanceSuite: Sendable {
         _ test: ConformanceCase, _ figures: inout ConformanceFigures
     ) throws(ConformanceFailure) -> ConformanceOutcome {
         do {
+            if test.need == .worker || test.need == .damage, try checkStore() == .outside {
+                return .skipped("the backend keeps its data outside its directory, where the suite cannot cause faults")
+            }
             let store = try ConformanceStore(self)
             defer {
                 figures.add(store.figures)
-                store.discard()
+                store.discard(isInDirectory: test.need == .worker || test.need == .damage)
             }
             if let reason = reasonToSkip(test.need, store) { return .skipped(reason) }
             try test.body(store)
@@ -92,6 +97,19 @@ public struct ConformanceSuite: Sendable {
         } catch {
             throw ConformanceFailure("\(factory.type): \(test.name): unexpected error: \(error)")
         }
+    }
+
+    /// See `StoreLocation.of`.
+    @discardableResult
+    package func checkStore() throws(ConformanceFailure) -> StoreLocation? {
+        try StoreLocation.of(factory, options: options, in: temporaryFolder)
+    }
+
+    /// Deletes a closed store that the suite has filled, which matters if its data is outside the directory. If that
+    /// fails, the next case finds a store that is not empty, and reports it.
+    package func deleteStore(in folder: String) {
+        ConformanceWorker.awaitStarts()
+        try? factory.open(BackendContext(path: folder, partitions: Self.partitions, options: options)).destroy()
     }
 
     private func reasonToSkip(_ need: ConformanceCase.Need, _ store: ConformanceStore) -> String? {

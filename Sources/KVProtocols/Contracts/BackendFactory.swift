@@ -43,7 +43,11 @@ public struct BackendFactory: Sendable {
             for option in declarations {
                 context.options[option.name] = given.options[option.name].map(option.convertingUnit)
             }
-            return try open(context)
+            do throws(StorageError) {
+                return try open(context)
+            } catch {
+                throw error.hiding(declarations.secrets(in: given.options))
+            }
         }
     }
 
@@ -97,8 +101,26 @@ public struct BackendFactory: Sendable {
         }
     }
 
+    /// The names of the options that must not be printed. This loads a plugin's library. If that fails, any of its
+    /// string options may be secret.
+    package func secretNames(among given: [String: OptionValue]) -> Set<String> {
+        var declarations: [OptionDeclaration] = declaredOptions
+        let strings: Set<String> = Set(given.filter { $0.key != Self.libraryOption && $0.value.string != nil }.keys)
+        if loadsLibrary, given.keys.contains(where: { $0 != Self.libraryOption }) {
+            do { declarations += try describe(given).libraryOptions ?? [] } catch { return strings }
+        }
+        return Set(declarations.filter(\.isSecret).map(\.name)).intersection(given.keys)
+    }
+
     /// The option that names the library for a factory that `loadsLibrary`.
     public static let libraryOption = "library"
+}
+
+extension [String: OptionValue] {
+    /// These options for printing.
+    package func masking(_ names: Set<String>) -> Self {
+        merging(names.map { ($0, .string(OptionDeclaration.mask)) }) { _, mask in mask }
+    }
 }
 
 /// The facts about a backend that are available without opening a store.

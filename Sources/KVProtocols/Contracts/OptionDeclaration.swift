@@ -20,12 +20,23 @@ public struct OptionDeclaration: Hashable, Sendable {
     public let defaultValue: OptionValue
     /// One line for `kv backend list`, including the unit.
     public let summary: String
+    /// Whether the value is never printed.
+    public private(set) var isSecret: Bool = false
+
+    /// What is printed in place of a secret.
+    package static let mask: String = "(secret)"
 
     public init(_ name: String, _ kind: Kind, default defaultValue: OptionValue, summary: String) {
         self.name = name
         self.kind = kind
         self.defaultValue = defaultValue
         self.summary = summary
+    }
+
+    /// A string that `kv` never prints, such as a password. Its default is empty.
+    public init(secret name: String, summary: String) {
+        self.init(name, .string, default: "", summary: summary)
+        isSecret = true
     }
 
     /// The accepted values as a phrase, such as "an integer from 1 to 64".
@@ -38,7 +49,7 @@ public struct OptionDeclaration: Hashable, Sendable {
                 } ?? "")
         case .number(let range): "a number from \(range.lowerBound) to \(range.upperBound)"
         case .boolean: "true or false"
-        case .string: "a string"
+        case .string: isSecret ? "a secret string" : "a string"
         case .choice(let words): "one of " + words.joined(separator: ", ")
         }
     }
@@ -79,6 +90,13 @@ public struct OptionDeclaration: Hashable, Sendable {
             throw StorageError(.invalid, "option \(name) must be an integer")
         }
         return number
+    }
+}
+
+extension [OptionDeclaration] {
+    /// The values of the secret ones among `options`.
+    package func secrets(in options: [String: OptionValue]) -> [String] {
+        filter(\.isSecret).compactMap { options[$0.name]?.text }.filter { !$0.isEmpty }
     }
 }
 

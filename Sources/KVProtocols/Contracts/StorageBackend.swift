@@ -42,7 +42,7 @@ public protocol StorageBackend: AnyObject, Sendable {
     /// partition and key between two wipes where they can.
     /// - Throws: `.full` when the disk is full: a prefix of the operations was applied (all or none of them with
     ///   `atomicBatches`), and the backend goes on working. `.poisoned` after a failed commit or fsync: the outcome is
-    ///   unknown until the folder is reopened.
+    ///   unknown until the folder is reopened. `StorageError.unavailable` if nothing was applied, for a retry.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
 
     /// A small named value of the node or of a partition; `nil` when absent. Cost: one point look-up.

@@ -30,12 +30,42 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
     public var cause: String
     /// The file or folder, if the error has one.
     public var path: String
+    /// Whether the call had no effect and may be retried. See `unavailable(_:cause:path:)`.
+    public package(set) var isTemporary: Bool = false
 
     public init(_ code: Code, _ message: String, cause: String = "", path: String = "") {
         self.code = code
         self.message = message
         self.cause = cause
         self.path = path
+    }
+
+    /// The store cannot be used for now, as when its server restarts. The code is `.io`.
+    ///
+    /// A read that throws this does not count as corruption. A write that throws it is retried and does not poison the
+    /// store, so it must not have been applied, and must not take effect later.
+    public static func unavailable(_ message: String, cause: String = "", path: String = "") -> StorageError {
+        var error = StorageError(.io, message, cause: cause, path: path)
+        error.isTemporary = true
+        return error
+    }
+
+    /// This error without the values of secret options, which a library may have quoted.
+    package func hiding(_ secrets: [String]) -> StorageError {
+        var error: StorageError = self
+        for secret in secrets {
+            error.message = error.message.replacing(secret, with: OptionDeclaration.mask)
+            error.cause = error.cause.replacing(secret, with: OptionDeclaration.mask)
+        }
+        return error
+    }
+
+    /// For a backend that needs `mmap` with `MAP_SHARED`.
+    package static func noSharedMaps(cause: String, path: String) -> StorageError {
+        StorageError(
+            .unsupported,
+            "this file system cannot map files into shared memory, like some network, FUSE and virtual machine shares; "
+                + "put the data directory on a local file system, or in a container's volume", cause: cause, path: path)
     }
 
     /// How to replace a node's data. A node that is simply started empty could create a second cluster.

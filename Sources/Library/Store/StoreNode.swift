@@ -43,7 +43,8 @@ public final class StoreNode: Service {
     public let store: StoreClient
 
     /// The cluster's configuration as a file, for commands that need one, such as `kv security init --config`. For a
-    /// node that was created from values, the other members' backends and settings are placeholders.
+    /// node that was created from values, the other members' backends and settings are placeholders. It includes
+    /// the secret options of backends.
     public let configurationJSON: String
 
     private static let pollInterval: Duration = .milliseconds(50)

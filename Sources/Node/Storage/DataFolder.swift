@@ -89,6 +89,11 @@ public final class DataFolder: Sendable {
 
     var journal: JournalFolder { JournalFolder(disk: disk, path: "\(path)/.kv/journal") }
 
+    /// Whether a node's storage has been opened here.
+    package func hasJournal() throws(StorageError) -> Bool {
+        try journal.names().contains { SegmentHeader.number(of: $0) != nil }
+    }
+
     var currentMark: FolderMark { mark.locked { $0 } }
 
     /// `level`, with the raises since the opening.

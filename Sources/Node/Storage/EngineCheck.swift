@@ -56,7 +56,7 @@ struct EngineCheck {
         _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
     ) throws(StorageError) -> PartitionDigest? {
         var digest: PartitionDigest? = PartitionDigest()
-        var request = ScanRequest(partition: partition, limit: 4_096, values: false)
+        var request = ScanRequest(partition: partition, limit: BackendLoad.scanRecords, values: false)
         while true {
             let page: ScanPage
             do throws(StorageError) {

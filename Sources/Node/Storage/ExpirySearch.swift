@@ -22,7 +22,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private static let roundRest = 1_000
     private static let page = 128
     /// The page size for engines that examine all keys for each page.
-    private static let unorderedPage = 4_096
+    private static let unorderedPage = BackendLoad.scanRecords
 
     private let backend: any StorageBackend
     private let monitor: Monitor<State>

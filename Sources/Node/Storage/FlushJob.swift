@@ -37,8 +37,8 @@ struct FlushJob: Sendable {
 
     /// The limits of one `apply`.
     struct Limits: Sendable {
-        var operations = 20_000
-        var bytes = 16 << 20
+        var operations = BackendLoad.batchOperations
+        var bytes = BackendLoad.batchBytes
 
         func times(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
     }

@@ -1,3 +1,5 @@
+import KVProtocols
+
 /// How long the flusher rests between the batches that it hands to the backend.
 ///
 /// A backend syncs a batch as a whole, and the disk writes pages in the order in which they arrive. A journal that
@@ -17,7 +19,7 @@ enum FlushPacing {
     }
 
     /// How much larger batches are at the highest urgency.
-    static let growth = 8
+    static let growth = BackendLoad.urgentGrowth
     /// The rest as a multiple of the work.
     static let factor: UInt64 = 8
     /// The longest total rest of one flush, including the rest after it, in milliseconds.

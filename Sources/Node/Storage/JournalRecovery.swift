@@ -79,6 +79,8 @@ struct JournalRecovery {
         let expected = next ?? (isDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
         guard header.firstPosition >= expected else { throw Journal.damaged("segments overlap", path: name) }
         guard header.firstPosition == expected || (isDurable && header.firstPosition <= applied + 1) else {
+            // The journal releases entries only after the backend has stored them.
+            if isDurable, next == nil, applied == 0 { throw Self.missingDatabase }
             throw Journal.damaged("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
         }
         var segment = JournalSegment(
@@ -87,6 +89,11 @@ struct JournalRecovery {
         segments.append(segment)
         return segment.lastPosition + 1
     }
+
+    private static let missingDatabase = StorageError(
+        .damaged,
+        "the backend has none of this node's data: its database file is missing or was replaced, or its options name "
+            + "another store; restore the file or the options, or \(StorageError.rebuildAdvice)")
 
     /// An unreadable block may hold acknowledged entries, so it is corruption like any other.
     private static func load(

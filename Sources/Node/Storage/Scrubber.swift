@@ -26,6 +26,7 @@ struct Scrubber {
     /// the records per second.
     static let recordCost = 8 << 10
     private static let largestPage = 64
+    private static let retryMilliseconds: UInt64 = 1_000
 
     private let backend: any StorageBackend
     private let limits: Limits
@@ -91,7 +92,11 @@ struct Scrubber {
             readyAt = max(readyAt, now + UInt64((cost * 1000 + limits.bytesPerSecond - 1) / limits.bytesPerSecond))
             return .worked
         } catch {
-            return .ended
+            guard error.isTemporary else { return .ended }
+            // An unavailable store says nothing about its data, so the partition is read again later.
+            (hasBegun, after, singles) = (false, nil, 0)
+            readyAt = now + Scrubber.retryMilliseconds
+            return .wait(Scrubber.retryMilliseconds)
         }
     }
 
@@ -105,7 +110,7 @@ struct Scrubber {
     }
 
     /// Returns the number of bytes read.
-    /// - Throws: `.poisoned` or `.closed`.
+    /// - Throws: `.poisoned`, `.closed`, or a temporary error.
     private mutating func readPage(now: UInt64) throws(StorageError) -> Int {
         let limit = pageLimit
         let page: ScanPage
@@ -195,7 +200,7 @@ struct Scrubber {
     }
 
     private func throwIfOver(_ error: StorageError) throws(StorageError) {
-        if error.code == .poisoned || error.code == .closed { throw error }
+        if error.code == .poisoned || error.code == .closed || error.isTemporary { throw error }
     }
 
     // MARK: Passes

@@ -3,10 +3,10 @@ import KVProtocols
 /// The backend's record of its own completeness, in its metadata; written as the last operation of every flush.
 ///
 /// 33 bytes, little-endian: u8 format (1), u64 position up to which the backend has every entry of the journal, u64
-/// folder id, u64 digest seed, u32 partitions, u32 reserved.
+/// folder id, u64 digest seed, u32 partitions, u32 reserved. `StoreOwnership` reads the folder id too.
 struct StorageCheckpoint: Hashable, Sendable {
     /// The name in the node's metadata. Names with the storage's prefix are reserved.
-    static let name = "storage_checkpoint"
+    static let name = StoreOwnership.checkpointName
     static let reservedPrefix = "storage_"
     /// The name in a partition's metadata.
     static let stateName = "state"

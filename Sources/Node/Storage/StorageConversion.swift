@@ -109,7 +109,7 @@ public struct StorageConversion {
             partitions: partitions)
         let (lock, isResumed) = try DataFolder.beginConversion(into: target.path, note: note, disk)
         do throws(StorageError) {
-            let new = try openTarget(isResumed: isResumed)
+            let new = try openTarget(for: folder.identity, isResumed: isResumed)
             let result = Result { () throws(StorageError) -> Summary in
                 var copy = try ConversionCopy(
                     from: old, to: new, partitions: partitions, seed: checkpoint.seed, limits: limits,
@@ -129,7 +129,8 @@ public struct StorageConversion {
         }
     }
 
-    private func openTarget(isResumed: Bool) throws(StorageError) -> any StorageBackend {
+    private func openTarget(for identity: UInt64, isResumed: Bool) throws(StorageError) -> any StorageBackend {
+        let earlierNames: [String] = try disk.names(in: target.path)
         let new: any StorageBackend
         do throws(StorageError) {
             new = try target.open(partitions)
@@ -148,6 +149,21 @@ public struct StorageConversion {
                 cannot convert to the backend '\(target.type)' because it does not store data on disk; choose a \
                 durable backend
                 """, path: target.path)
+        }
+        var wasEmpty: Bool = false
+        do throws(StorageError) {
+            let ownership = StoreOwnership(of: new, partitions: partitions)
+            if !isResumed { wasEmpty = try ownership.check(for: nil).isEmpty }
+            try ownership.claim(for: identity, adoptsData: isResumed)
+        } catch {
+            try new.close()
+            guard !isResumed, !wasEmpty || error.code == .foreign else { throw error }
+            // The next attempt must not count as resumed, because it would then adopt the store's data.
+            for name in try disk.names(in: target.path) where !earlierNames.contains(name) {
+                try removeTree("\(target.path)/\(name)")
+            }
+            try DataFolder.abandonConversion(into: target.path, disk)
+            throw error
         }
         return new
     }

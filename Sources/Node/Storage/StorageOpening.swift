@@ -33,9 +33,7 @@ struct StorageOpening {
         corrections = [UInt64?](repeating: 0, count: partitions)
         let checkpoint = try StorageOpening.checkpoint(of: backend)
         if let checkpoint {
-            guard checkpoint.folder == folder else {
-                throw StorageError(.foreign, "the backend's files belong to another data directory")
-            }
+            try StoreOwnership(of: backend, partitions: partitions).check(for: folder)
             guard checkpoint.partitions == partitions else {
                 throw StorageError(
                     .foreign,

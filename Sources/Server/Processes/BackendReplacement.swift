@@ -69,6 +69,7 @@ struct BackendReplacement {
                 BackendContext(path: path, partitions: cluster.partitions, options: backend.options), in: engines)
         } check: { engine throws(StorageError) in
             try ServerProcess.requireDurable(engine, type: backend.type, in: cluster)
+            try StoreOwnership(of: engine, partitions: cluster.partitions).check(for: nil)
         }
     }
 

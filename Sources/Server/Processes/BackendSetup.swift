@@ -93,22 +93,33 @@ struct BackendSetup: Sendable {
     /// - Parameter previous: the result of `previousBackend`.
     /// - Returns: the owner of the backend, which has not started any conversion yet.
     func open(
-        in folder: DataFolder, previous: Selection?, reserveBytes: Int = 0, isIdle: Bool = false,
+        in folder: DataFolder, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
         metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String]
     ) async throws -> BackendChanger {
         let wanted = try configured()
         var settings = BackendChanger.Settings(partitions: partitions, metadataNames: metadataNames) {
             path throws(StorageError) in try leftover(at: path, folder)
         }
-        (settings.reserveBytes, settings.isIdle, settings.notify) = (reserveBytes, isIdle, { log($0) })
+        (settings.reserveBytes, settings.isIdle) = (reserveBytes, isController)
+        settings.notify = { change in
+            if change.state == .finished { forgetOptions(except: wanted) }
+            log(change)
+        }
         do {
             // Leftovers may hold the disk space that opening needs.
             try folder.removeLeftovers(find: settings.findLeftover)
+            if previous == nil { forgetOptions(except: wanted) }
         } catch {
             logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
         }
         let current = choice(previous ?? wanted, folder)
         let backend = try await EngineOpening.open(in: folder, logger: logger, with: current.open)
+        do throws(StorageError) {
+            try claim(backend, for: folder, isController: isController)
+        } catch {
+            try backend.close()
+            throw error
+        }
         do {
             try saved.save(wanted.options, type: wanted.type, marker: wanted.marker)
         } catch {
@@ -119,6 +130,34 @@ struct BackendSetup: Sendable {
         return BackendChanger(
             backend, as: current, changingTo: previous.map { _ in choice(wanted, folder) }, in: folder,
             settings: settings)
+    }
+
+    /// A node that has run only checks the owner. A claim would tie a store that has been emptied to data that the node
+    /// is about to give up, and its checkpoint names the directory anyway.
+    private func claim(_ backend: any StorageBackend, for folder: DataFolder, isController: Bool) throws(StorageError) {
+        let ownership = StoreOwnership(of: backend, partitions: partitions)
+        let hasRun: Bool = isController ? !folder.isNew : try folder.hasJournal()
+        do throws(StorageError) {
+            if hasRun, !isController {
+                try ownership.check(for: folder.identity, adoptsData: true)
+            } else {
+                try folder.ballast.relieving { () throws(StorageError) in
+                    try ownership.claim(for: folder.identity, adoptsData: hasRun)
+                }
+            }
+        } catch {
+            // Such a directory has to open as before. Its own data shows how bad the fault is.
+            guard hasRun, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
+            logger.warning("failed to check or record the owner of the store", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private func forgetOptions(except kept: Selection) {
+        do {
+            try saved.keepOnly(type: kept.type, marker: kept.marker)
+        } catch {
+            logger.warning("failed to remove the options of a previous backend", metadata: ["error": "\(error)"])
+        }
     }
 
     private func choice(_ selection: Selection, _ folder: DataFolder) -> BackendChanger.Choice {

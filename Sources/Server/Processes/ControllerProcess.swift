@@ -56,7 +56,7 @@ package struct ControllerProcess {
         FolderReport(folder).log(to: logger)
         try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let changer = try await StartRetry.whileFull(logger) {
-            try await setup.open(in: folder, previous: previous, isIdle: true) { backend throws(StorageError) in
+            try await setup.open(in: folder, previous: previous, isController: true) { backend throws(StorageError) in
                 try Controller.metadataNames(in: backend)
             }
         }

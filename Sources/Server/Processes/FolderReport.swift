@@ -1,6 +1,7 @@
 package import KVConfiguration
 import KVProtocols
 import KVStorage
+import KVSystem
 import Logging
 
 /// Reports where a process keeps its data, and whether there was any. A relative path is relative to the working
@@ -26,6 +27,10 @@ package struct FolderReport {
 
     func log(to logger: Logger) {
         logger.notice("data directory opened", metadata: ["folder": "\(path)", "state": "\(state)"])
+        guard FileSystemKind.isInMemory(path) else { return }
+        logger.warning(
+            "the data directory is in memory, so a restart of this machine loses its data; use a directory on a disk",
+            metadata: ["folder": "\(path)"])
     }
 
     /// The lines that `kv up` prints about the folders of a cluster before it starts anything.

@@ -5,7 +5,8 @@ import KVStorage
 import KVSystem
 
 /// The options with which backends were opened in a data directory. After the configuration has changed, they are
-/// needed to read the previous backend's data; a plugin cannot even be loaded without them.
+/// needed to read the previous backend's data; a plugin cannot even be loaded without them. They may contain secrets,
+/// so those of a backend are removed when its data is.
 struct SavedBackendOptions {
     private static let maximumBytes = 1 << 20
 
@@ -25,6 +26,14 @@ struct SavedBackendOptions {
         var all = all()
         all[Self.key(type, marker)] = options.mapValues(Value.init)
         try FileReplacement.write(Array(JSONEncoder().encode(all)), to: path)
+    }
+
+    /// Removes the options of all other backends. Durable on return.
+    func keepOnly(type: String, marker: String) throws {
+        let all: [String: [String: Value]] = all()
+        let kept: [String: [String: Value]] = all.filter { $0.key == Self.key(type, marker) }
+        guard kept.count < all.count else { return }
+        try FileReplacement.write(Array(JSONEncoder().encode(kept)), to: path)
     }
 
     /// All plugins have the same type.

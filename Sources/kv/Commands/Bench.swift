@@ -3,6 +3,7 @@ import FoundationEssentials
 import KVBackendBaselines
 import KVBackendBench
 import KVBackends
+import KVConformance
 import KVEssentials
 import KVProtocols
 import KVServer
@@ -94,6 +95,10 @@ struct BenchBackends: AsyncParsableCommand {
 
     private func contenders() throws -> [BenchContender] {
         let plugins = plugin.map { BenchContender(engine: BenchBackends.plugin($0), baseline: nil) }
+        for library in plugin {
+            try StoreLocation.requireMeasurable(
+                BenchBackends.plugin(library), options: [:], in: FileManager.default.temporaryDirectory.path)
+        }
         return try plugins
             + (engines.map(BenchBackends.list) ?? CompareSelection.installed).flatMap { type in
                 let raw = noBaselines ? [] : Baselines.of(engine: type)

@@ -56,13 +56,17 @@ struct Config: AsyncParsableCommand {
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Print the effective configuration, including defaults.",
-            discussion: "An existing cluster can have another replication policy, which `kv policy` shows.")
+            discussion: """
+                An existing cluster can have another replication policy, which `kv policy` shows. Secret options of \
+                backends are hidden. So are all string options of a plugin whose library does not load here.
+                """)
 
         @OptionGroup var source: Source
 
         func run() async throws {
             let options = try source.chosen()
-            Terminal.write(Output.json(Array(try options.load(options.overrides()).json.utf8)))
+            let json: String = try options.load(options.overrides()).json(hidingSecretsOf: BackendRegistry.standard)
+            Terminal.write(Output.json(Array(json.utf8)))
         }
     }
 

@@ -66,7 +66,8 @@ struct ConvertBackend: AsyncParsableCommand {
         guard !JoinedDirectory(target.path).hasJoined else {
             return Output.note("now run `kv node --data-dir \(target.path)`; \(fate)")
         }
-        Output.note("now set \"backend\": \(target.configuration(options)) in the configuration; \(fate)")
+        let shown = options.masking(try BackendRegistry.factory(type: target.type).secretNames(among: options))
+        Output.note("now set \"backend\": \(target.configuration(shown)) in the configuration; \(fate)")
     }
 
     private func convert(

@@ -16,6 +16,9 @@ struct VerifyBackend: AsyncParsableCommand {
             system calls and inject faults. They require Linux and permission to use ptrace, and are otherwise \
             reported as skipped. Exits with status 1 if a case fails.
 
+            If the options name a store outside that directory, such as a table, it must be empty. The suite deletes \
+            it after each case, and skips the cases that need the store's files.
+
             The last case runs a real node on the backend, on free loopback ports and without the KV_ environment \
             variables. It writes keys, restarts the node after SIGTERM and after SIGKILL, and reads the keys back. \
             To run only this case, add --only "real node".
@@ -62,6 +65,7 @@ struct VerifyBackend: AsyncParsableCommand {
         if Terminal.Stream.error.isTerminal {
             suite.progress = { Output.note("         … \($0)") }
         }
+        try suite.checkStore()
         if let script { return try run(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
         let runsNode = ConformanceVerification.selects(NodeCase.name, only: only)

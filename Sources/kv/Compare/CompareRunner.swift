@@ -56,6 +56,9 @@ struct CompareRunner: Sendable {
         }
         for index in backends.indices {
             if backends[index].library != nil {
+                let inspection = try await run(.inspect, index, in: workspace) { _ in }
+                guard case .inspected(let secrets) = inspection.result else { throw failure(index, inspection) }
+                rows[index].candidate.options = rows[index].candidate.options.masking(secrets)
                 rows[index].durability = try await checkDurability(index, in: workspace)
             }
             guard rows[index].durability != .notDurable else {
@@ -120,7 +123,7 @@ struct CompareRunner: Sendable {
         try Task.checkCancellation()
         onProgress(0)
         // The check creates its own subdirectories, and a crash must not leave them in the measured store.
-        let directory = if case .checkDurability = work { workspace } else { "\(workspace)/\(index)" }
+        let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
         let job = CompareWorker.Job(
             backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
         let reports = Reports()

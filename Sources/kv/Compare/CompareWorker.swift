@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import KVBackendBench
 import KVBackends
+import KVConformance
 import KVProtocols
 import KVServer
 
@@ -10,6 +11,8 @@ enum CompareWorker {
     enum Work: Codable {
         case measure(CompareStep)
         case checkDurability
+        /// Checks that a plugin can be measured, and finds its secret options.
+        case inspect
     }
 
     struct Job: Codable {
@@ -24,6 +27,7 @@ enum CompareWorker {
         case progress(Double)
         case finished(CompareFigures)
         case checked(CompareDurability)
+        case inspected(secrets: Set<String>)
         case failed(String)
     }
 
@@ -59,13 +63,19 @@ enum CompareWorker {
         // A backend gets the same limit on open files as in a node.
         ProcessLimits.prepare()
         let candidate = try job.backend.candidate
+        var options: [String: OptionValue] = candidate.options
+        options[BackendFactory.libraryOption] = candidate.library.map(OptionValue.string)
+        if case .inspect = job.work {
+            let factory: BackendFactory = try BackendRegistry.factory(type: candidate.type)
+            try StoreLocation.requireMeasurable(factory, options: options, in: job.directory)
+            return .inspected(secrets: factory.secretNames(among: options))
+        }
         guard case .measure(let step) = job.work else {
             return .checked(try DurabilityCheck.run(candidate, in: job.directory))
         }
-        let factory = BackendFactory(type: candidate.name, summary: "") { context throws(StorageError) in
+        let factory = BackendFactory(type: candidate.name, summary: "") { [options] context throws(StorageError) in
             var context = context
-            context.options = candidate.options
-            if let library = candidate.library { context.options[BackendFactory.libraryOption] = .string(library) }
+            context.options = options
             return try BackendRegistry.open(type: candidate.type, context)
         }
         let data = try CompareData(contentsOf: job.dataFile)

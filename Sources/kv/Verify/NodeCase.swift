@@ -44,7 +44,12 @@ struct NodeCase {
         do {
             // Only an open store is certain to report whether it is durable.
             let precondition = try suite.run(ConformanceCase(NodeCase.name, needs: .durability) { _ in })
-            if precondition == .passed { try await runSteps() }
+            if precondition == .passed {
+                let result: Result<Void, any Error>
+                do { result = .success(try await runSteps()) } catch { result = .failure(error) }
+                suite.deleteStore(in: "\(suite.temporaryFolder)/node")
+                try result.get()
+            }
             outcome = precondition
         } catch let error as ConformanceFailure {
             failure = error.message

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import KVBackendBench
 import KVClient
+import KVConformance
 import KVServer
 
 /// A cluster of one node with an embedded controller, which runs as a child process on loopback.
@@ -29,7 +30,7 @@ final class TrialNode {
         configurationPath = "\(directory)/node.json"
         // Frequent heartbeats shorten the start, and the limits let the node run on a small test disk.
         let configuration = """
-            {"cluster": {"name": "verify", "partitions": 8, "heartbeat_ms": 100},
+            {"cluster": {"name": "verify", "partitions": \(ConformanceSuite.partitions), "heartbeat_ms": 100},
              "controller": {"embedded": true},
              "nodes": [{"name": "verify", "listen": "\(client.address)", "peer_listen": "\(peer.address)",
                         "control_listen": "\(control.address)",

@@ -64,7 +64,7 @@ final class Drive: @unchecked Sendable {
         // With one secret, equal replicas have equal parts, and the comparison of replicas finds any orphan.
         return try SplittingBackend(lax, partitions: scenario.partitions) { [self] in
             time.count(.splitValues)
-            return (1, 2)
+            return 1
         }
     }
 

@@ -5,6 +5,7 @@
 import Glibc
 import KVBackends
 import KVBrokenEngine
+import KVByteStore
 import KVConformance
 import KVLaxBackend
 import KVProtocols
@@ -12,7 +13,7 @@ import KVSQLiteBackend
 
 let factories =
     BackendRegistry.standard + BrokenEngine.factories + FormerFormats.factories(of: BackendRegistry.standard)
-    + LaxBackend.factories(over: SQLiteBackend.factory)
+    + LaxBackend.factories(over: SQLiteBackend.factory) + [MistakenStore.factory]
 ConformanceWorker.runIfAsked(CommandLine.arguments, factories)
 var words: [String] = []
 var options: [String: OptionValue] = [:]

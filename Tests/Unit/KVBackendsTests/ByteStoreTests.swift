@@ -11,13 +11,17 @@ private struct CheckingStore: ByteStore {
     final class Content: Sendable {
         let entries = Mutex<[(key: [UInt8], value: [UInt8])]>([])
         let failure = Mutex<(any Error)?>(nil)
+        let readFailure = Mutex<(any Error)?>(nil)
         let options = Mutex<[String: OptionValue]>([:])
     }
 
     struct Unexpected: Error {}
 
     static let name = "checking"
-    static let options = [OptionDeclaration("size", .integer(1...9), default: .integer(3), summary: "")]
+    static let options = [
+        OptionDeclaration("size", .integer(1...9), default: .integer(3), summary: ""),
+        OptionDeclaration(secret: "password", summary: ""),
+    ]
     private static let contents = Mutex<[String: Content]>([:])
     private let content: Content
 
@@ -47,14 +51,15 @@ private struct CheckingStore: ByteStore {
         return low
     }
 
-    func read(_ key: Bytes, found: (Bytes) -> Void) {
-        scan(from: key) { other, value in
+    func read(_ key: Bytes, found: (Bytes) -> Void) throws {
+        try scan(from: key) { other, value in
             if other.elementsEqual(key) { found(value) }
             return false
         }
     }
 
-    func scan(from start: Bytes, visit: (Bytes, Bytes) -> Bool) {
+    func scan(from start: Bytes, visit: (Bytes, Bytes) -> Bool) throws {
+        if let failure = content.readFailure.withLock({ $0.take() }) { throw failure }
         #expect(1...483 ~= start.count)
         let entries = content.entries.withLock { $0 }
         for (key, value) in entries[Self.position(of: start, in: entries)...] {
@@ -100,7 +105,7 @@ private struct CheckingStore: ByteStore {
 
     @Test func `options are validated, and get their defaults`() throws {
         try open().close()
-        #expect(try content.options.withLock { $0 } == ["size": .integer(3)])
+        #expect(try content.options.withLock { $0 } == ["size": .integer(3), "password": ""])
         #expect(code { _ = try open(["size": .integer(10)]) } == .invalid)
     }
 
@@ -112,6 +117,30 @@ private struct CheckingStore: ByteStore {
         try content.failure.withLock { $0 = CheckingStore.Unexpected() }
         #expect(code { try backend.put(key, [2]) } == .poisoned)
         #expect(code { _ = try backend.value(key) } == .poisoned)
+    }
+
+    @Test func `a failed read poisons nothing, even if a batch has made it`() throws {
+        let backend = try open()
+        let calls: [() throws -> Void] = [
+            { try backend.put(key, [1]) }, { _ = try backend.value(key) }, { _ = try backend.metadata(.node, "m") },
+            { _ = try backend.scan(ScanRequest(partition: key.partition, limit: 1)) },
+            { try backend.apply([.wipe(key.partition)]) },
+        ]
+        for call in calls {
+            try content.readFailure.withLock { $0 = CheckingStore.Unexpected() }
+            #expect(code(call) == .io)
+            try call()
+        }
+        #expect(try backend.statistics().keys == 0)
+    }
+
+    @Test func `a write to an unavailable store can be retried, and its error has no secret`() throws {
+        let backend = try open(["password": "hunter2"])
+        try content.failure.withLock { $0 = StorageError.unavailable("cannot log in with hunter2") }
+        let error = try #require(throws: StorageError.self) { try backend.put(key, [1]) }
+        #expect(error.isTemporary && error.message.hasSuffix("cannot log in with (secret)"))
+        try backend.put(key, [1])
+        #expect(try backend.statistics().keys == 1)
     }
 
     @Test func `the count is exact, also after its own corruption`() throws {

@@ -38,7 +38,7 @@ import Testing
     }
 
     private func isBreach(_ error: StorageError?) -> Bool {
-        error?.code == .io && error?.message.contains("violates the contract in kv_backend.h") == true
+        error?.code == .io && error?.message.contains("violates the contract of a backend") == true
     }
 
     @Test("without a fault it works")
@@ -58,7 +58,7 @@ import Testing
 
     static let answers: [(Int64, StorageError.Code)] = [
         (1, .full), (2, .readOnly), (3, .poisoned), (4, .damaged), (5, .inUse), (6, .foreign), (7, .invalid),
-        (8, .unsupported), (9, .io), (10, .io), (-1, .io), (Int64(Int32.max), .io), (Int64(Int32.min), .io),
+        (8, .unsupported), (9, .io), (10, .io), (11, .io), (-1, .io), (Int64(Int32.max), .io), (Int64(Int32.min), .io),
     ]
 
     @Test("every code of an engine is an error with its text, known or not", arguments: answers)
@@ -98,7 +98,8 @@ import Testing
     func apply(number: Int64, expected: StorageError.Code) throws {
         let backend = try open("apply", code: number)
         let error = failure { try backend.put(keys[0], [1]) }
-        let isHarmless = [1, 2, 7, 8].contains(number)
+        let isHarmless = [1, 2, 7, 8, 10].contains(number)
+        #expect(error?.isTemporary == (number == 10))
         #expect(error?.code == (isHarmless ? expected : .poisoned))
         guard !isHarmless else {
             #expect(try backend.read(partition, keys[0]) == nil)

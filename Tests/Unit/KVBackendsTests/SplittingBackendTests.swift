@@ -15,11 +15,11 @@ import Testing
     private static let partitions = 4
     private let keys = (0..<12).map { Key(unchecked: Array("\(["key", "~~", "é"][$0 % 3])\($0)".utf8)) }
 
-    private func open(_ store: any StorageBackend, limit: Int = 40) throws -> SplittingBackend {
+    private func open(_ store: any StorageBackend, limit: Int = 40, hasBegun: Bool = false) throws -> SplittingBackend {
         var habits = LaxBackend.Habits()
         habits.maximumValueLength = limit
         let lax = LaxBackend(store, partitions: Self.partitions, habits: habits)
-        return try SplittingBackend(lax, partitions: Self.partitions) { (0x0123_4567_89ab_cdef, 2) }
+        return try SplittingBackend(lax, partitions: Self.partitions, hasBegun: hasBegun) { 0x0123_4567_89ab_cdef }
     }
 
     private func put(_ key: Key, _ length: Int?, _ sequence: UInt64) -> StorageOperation {
@@ -77,13 +77,38 @@ import Testing
 
     @Test func `the stored form is stable`() throws {
         let store = FakeBackend(pageLimit: 100)
+        let secret: [UInt8] = [0xef, 0xcd, 0xab, 0x89, 0x67, 0x45, 0x23, 0x01, 2, 0, 0, 0, 0, 0, 0, 0]
+        try store.apply([.metadata(.node, "storage_parts", secret)])
         try open(store).apply([put(keys[0], 50, 7)])
         let stored = try content(store).map { "\($0.key) \($0.record?.value?.count ?? -1)" }
         let start = "~~efcdab89674523120000000/bf927165a78b6e94/1.1.7-2437337566-2"
         #expect(stored == ["key0 24", "\(start)/0{0} 40", "\(start)/1{0} 10"])
-        let secret: [UInt8] = [0xef, 0xcd, 0xab, 0x89, 0x67, 0x45, 0x23, 0x01, 2, 0, 0, 0, 0, 0, 0, 0]
         #expect(try store.metadata(.node, "storage_parts") == secret)
         #expect(try content(store)[0].record?.value == secret + [222, 209, 70, 145, 2, 0, 0, 0])
+    }
+
+    @Test func `a stub is never a value, even without the record of the secret`() throws {
+        let (store, key) = (FakeBackend(), keys[0])
+        try open(store).apply([put(key, 100, 1)])
+        let stub = try #require(store.read(key.partition(of: Self.partitions), key)?.value)
+        #expect(Array(stub[8..<16]) == [0xff, 0x6b, 0x76, 0x73, 0x74, 0x75, 0x62, 0xfe])
+        try store.apply([.metadata(.node, "storage_parts", nil)])
+        #expect(code { _ = try open(store, hasBegun: true) } == .damaged)
+        let backend = try open(store)
+        #expect(code { _ = try backend.read(key.partition(of: Self.partitions), key) } == .damaged)
+        #expect(try content(backend).first == ScanPage.Entry(key: key, record: nil))
+    }
+
+    @Test func `a value that looks like a stub is returned as it was written`() throws {
+        let (other, key) = (FakeBackend(), keys[0])
+        let partition = key.partition(of: Self.partitions)
+        try open(other).apply([put(key, 100, 1)])
+        let lookalike = Record(key: key, version: .zero, value: try #require(other.read(partition, key)?.value))
+        for store in [other, FakeBackend()] {
+            try open(store).apply([.put(partition, key, lookalike)])
+            #expect(try open(store, hasBegun: true).read(partition, key) == lookalike)
+            #expect(try content(open(store)) == [ScanPage.Entry(key: key, record: lookalike)])
+        }
     }
 
     @Test func `short values are stored unchanged`() throws {

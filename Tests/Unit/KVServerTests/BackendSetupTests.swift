@@ -66,7 +66,7 @@ import Testing
         let folder = try DataFolder(
             path: setup.configuration.path, backendType: previous?.type ?? setup.configuration.type)
         defer { folder.release() }
-        let changer = try await setup.open(in: folder, previous: previous, isIdle: true) { _ in ["note"] }
+        let changer = try await setup.open(in: folder, previous: previous, isController: true) { _ in ["note"] }
         changer.finishNow()
         #expect(mayFail || changer.change?.error == nil, "\(changer.change?.error ?? "")")
         try body(changer)
@@ -109,7 +109,7 @@ import Testing
             }
         }
         try await run(setup(path, new, engines: watched), check)
-        #expect(images.withLock { $0.count } == 8, "records, metadata and both sides of the deletion, for two copies")
+        #expect(images.withLock { $0.count } == 14, "each copy has a claim in 3 steps, 2 batches and a deletion")
         for (index, image) in images.withLock({ $0 }).enumerated() {
             let type = (index % 2 == 0) == (old == "lmdb") ? new : old
             try await run(setup(image, type), check)
@@ -230,6 +230,10 @@ import Testing
         try await run(setup(folder.path, "sqlite", options: ["readers": .integer(2)]), fill)
         #expect(try setup(folder.path, "lmdb").previousBackend()?.options == ["readers": .integer(2)])
         #expect(try setup(folder.path, "sqlite").previousBackend() == nil)
+        let saved = { try String(contentsOfFile: "\(folder.path)/.kv/backend-options.json", encoding: .utf8) }
+        #expect(try saved().contains("readers"))
+        try await run(setup(folder.path, "lmdb"), check)
+        #expect(try !saved().contains("readers"), "they may be secret, and are no longer needed")
     }
 
     @Test func `nothing is converted from an unavailable backend, to a volatile one, or with bad options`() async throws

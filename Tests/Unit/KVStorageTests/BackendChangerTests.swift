@@ -61,6 +61,18 @@ private final class Stores: Sendable {
     }
 }
 
+extension FakeBackend.Content {
+    /// Without the records of a claim by the directory of a `World`.
+    fileprivate var unclaimedMetadata: [MetadataScope: [String: [UInt8]]] {
+        var rest = metadata
+        for name in ["storage_owner", "storage_claim_arrival", "storage_claim_door"]
+        where rest[.node]?[name] == [7, 0, 0, 0, 0, 0, 0, 0] {
+            rest[.node]?[name] = nil
+        }
+        return rest
+    }
+}
+
 /// A directory of the type `old` that is being changed to `new`, and a model of its content.
 /// `@unchecked Sendable`: one thread at a time calls `flush`.
 private final class World: @unchecked Sendable {
@@ -161,7 +173,7 @@ private final class World: @unchecked Sendable {
         let (found, wanted) = (store.state.withLock { $0.content }, model.state.withLock { $0.content })
         let isComplete =
             found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty }
-            && found.metadata == wanted.metadata
+            && found.unclaimedMetadata == wanted.metadata
         return (try DataFolder.occupant(of: place.path), isComplete)
     }
 }
@@ -285,12 +297,24 @@ private final class World: @unchecked Sendable {
         #expect(try world.stored() == ("new", true))
     }
 
-    @Test func `a backend whose copy shares its data is neither copied nor destroyed`() throws {
-        let world = try World()
+    @Test(arguments: [(true, "already has data"), (false, "outside its directory")])
+    func `a backend whose copy shares its data is neither copied nor destroyed`(converts: Bool, reason: String) throws {
+        let world = try World(converts: converts)
         world.stores.stores.withLock { $0[world.folder.stagingPath] = $0[world.place.path] }
+        if !converts { world.changer.compact(id: 1) }
         world.changer.finishNow()
-        #expect(world.changer.change?.error?.contains("outside its directory") == true)
+        #expect(world.changer.change?.error?.contains(reason) == true)
         #expect(world.stores.paths.count == 2)
+    }
+
+    @Test func `the records of an interrupted copy in a named store are dropped`() throws {
+        let (world, named) = (try World(), FakeBackend())
+        try StoreOwnership(of: named, partitions: 0).claim(for: world.folder.identity)
+        let key = try Key("deleted since")
+        try named.apply([.put(key.partition(of: World.partitions), key, Record(key: key, version: .zero, value: [1]))])
+        world.stores.stores.withLock { $0[world.folder.stagingPath] = named }
+        world.changer.finishNow()
+        #expect(try world.stored() == ("new", true), "\(world.changer.change?.error ?? "")")
     }
 
     @Test func `nothing is written when the disk has too little space`() throws {
@@ -360,7 +384,7 @@ private final class World: @unchecked Sendable {
                 let found = try #require(stores[path], "the store in \(path) was deleted").state.withLock { $0.content }
                 #expect(image.names[path] == .folder)
                 #expect(found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty })
-                #expect(found.metadata == wanted.metadata)
+                #expect(found.unclaimedMetadata == wanted.metadata)
                 places.insert("\(folders[0].currentMark.type) \(path)")
             }
         }

@@ -112,6 +112,18 @@ import Testing
         }
     }
 
+    @Test func `an unavailable store is no corruption, and is read when it returns`() throws {
+        let (moving, clock) = (MovingBackend(backend), ManualClock())
+        var scrubber = scrubber(moving)
+        moving.failure.withLock { $0 = { _, _ in StorageError.unavailable("the server restarts") } }
+        for _ in 0..<50 { clock.advance(&scrubber) }
+        #expect(scrubber.figures.passes == 0)
+        moving.failure.withLock { $0 = { _, _ in nil } }
+        clock.finishPass(&scrubber)
+        #expect(scrubber.figures.records == 40)
+        #expect(reports.damaged.isEmpty && reports.unreadable.isEmpty && reports.inconsistent.isEmpty)
+    }
+
     @Test func `a page that can't be read is taken apart, and the rest is read on`() throws {
         try damage("k31")
         let bad = try key("k16")

@@ -2,7 +2,7 @@ import KVMeasure
 
 /// One backend's results.
 package struct CompareRow: Sendable {
-    package let candidate: CompareCandidate
+    package var candidate: CompareCandidate
     /// One value per round, in order. Disk space has a single value.
     package var samples: [CompareMetric: [Double]] = [:]
     package var durability: CompareDurability

@@ -19,7 +19,7 @@ struct ControllerStore: StatePersistence {
         var checksum: UInt32
     }
 
-    private static let headName = "controller_state"
+    private static let headName = StoreOwnership.controllerStateName
     /// Metadata values hold 1 MiB at most.
     private static let partLength = 512 << 10
 

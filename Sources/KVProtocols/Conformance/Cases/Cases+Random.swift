@@ -17,6 +17,8 @@ extension ConformanceSuite {
             }
         },
         ConformanceCase("random calls get the answers that a reference in memory gives") { store in
+            // Each script opens a new store, which may be this one if it is outside the directory.
+            try store.backend.close()
             let rounds = store.suite.isLong ? 200 : 6
             for round in 0..<UInt64(rounds) {
                 let seed = store.seed &* 1_000 &+ round

@@ -46,7 +46,7 @@ struct CrashCheck {
             ConformanceWorker.awaitStarts()
             return try factory.open(context)
         } catch {
-            throw ConformanceFailure("the store \(what): \(error)")
+            throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(what): \(error)"))
         }
     }
 
@@ -83,15 +83,17 @@ struct CrashCheck {
         let before = promise.before
         if found == before { return }
         guard let batch = promise.batch else {
-            throw ConformanceFailure(found.difference(from: before) ?? "the content differs")
+            throw ConformanceFailure(Mistake.noSync.explaining(found.difference(from: before) ?? "the content differs"))
         }
         let steps = Workload.states(of: batch, after: before)
         if found == steps[steps.count - 1] || !isAtomic && steps.contains(found) { return }
         if isAstray, !isAtomic, found.isMixture(of: steps) { return }
         let closest = steps.compactMap { found.difference(from: $0) }.last ?? ""
+        let mistake: Mistake = isAtomic && found.isMixture(of: steps) ? .notAtomic : .noSync
         throw ConformanceFailure(
-            "\(found.difference(from: before) ?? ""); nor does the content match the interrupted batch applied "
-                + (isAtomic ? "in full" : "up to any of its operations") + ": \(closest)")
+            mistake.explaining(
+                "\(found.difference(from: before) ?? ""); nor does the content match the interrupted batch applied "
+                    + (isAtomic ? "in full" : "up to any of its operations") + ": \(closest)"))
     }
 
     /// Checks that the store accepts writes, and keeps them and its previous content.

@@ -59,11 +59,12 @@ struct HeldSyncs {
             suite.worker, suite.job(.readers, in: folder), scratch: "\(scratch.path)/worker", observer)
         guard !observer.holds || !end.hasTakenTooLong else {
             throw ConformanceFailure(
-                """
-                a read waits for the disk: while \(observer.last) of a batch was blocked, no round of reads \
-                completed within \(WorkerJob.Kind.readers.secondsAtMost) s (if the machine was stalled, rerun \
-                the case)
-                """)
+                Mistake.readsWait.explaining(
+                    """
+                    a read waits for the disk: while \(observer.last) of a batch was blocked, no round of reads \
+                    completed within \(WorkerJob.Kind.readers.secondsAtMost) s (if the machine was stalled, rerun \
+                    the case)
+                    """))
         }
         _ = try WorkerOutcome.check(marks, end, lastWords)
         guard observer.count > 0 else { throw ConformanceSkip("no sync of a batch was seen") }

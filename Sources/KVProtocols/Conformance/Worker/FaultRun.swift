@@ -35,7 +35,8 @@ struct FaultRun {
                     backend = try checkAfterRefusal(backend, error.code, states, "batch \(number)")
                     guard attempt < 3 else {
                         throw ConformanceFailure(
-                            "batch \(number) is still rejected after the fault was removed: \(error)")
+                            Mistake.permanentError.explaining(
+                                "batch \(number) is still rejected after the fault was removed: \(error)"))
                     }
                     continue
                 }

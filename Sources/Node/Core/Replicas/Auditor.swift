@@ -49,7 +49,7 @@ final class Auditor {
             _ = try context.storage.read(partition, key)
             return false
         } catch {
-            return error.code != .poisoned && error.code != .closed
+            return error.code != .poisoned && error.code != .closed && !error.isTemporary
         }
     }
 

@@ -76,7 +76,7 @@ package final class BackendChanger: Sendable {
             folder.currentMark.level
         }
         (self.folder, self.settings) = (folder, settings)
-        let target = target ?? (folder.currentMark.isStaged ? current : nil)
+        let target = target ?? (folder.awaitsSecondCopy ? current : nil)
         let change = target.map { BackendChange(id: Clocks.wallMilliseconds(), from: current.name, to: $0.name) }
         state = Monitor(State(current: current, target: target, change: change))
     }
@@ -141,10 +141,12 @@ package final class BackendChanger: Sendable {
         } catch {
             guard !state.look({ $0.isStopping }) else { return }
             // A failed compaction is not retried, unless it has left the data in the staging directory.
-            let isInPlace = !folder.currentMark.isStaged && (current.type, current.name) == (target.type, target.name)
+            let isInPlace = !folder.awaitsSecondCopy && isCurrent(target)
             report(targetRemains: !isInPlace) { ($0.state, $0.error) = (.failed, error.description) }
         }
     }
+
+    private func isCurrent(_ target: Choice) -> Bool { (current.type, current.name) == (target.type, target.name) }
 
     private func report(targetRemains: Bool, _ update: (inout BackendChange) -> Void) {
         let change = state.update { state -> BackendChange? in
@@ -166,7 +168,7 @@ package final class BackendChanger: Sendable {
         try folder.removeLeftovers(find: settings.findLeftover)
         let previous: any StorageBackend
         do throws(StorageError) {
-            try beginCopy(to: target, space)
+            guard try beginCopy(to: target, space) else { return try stayOnNamedStore() }
             previous = try completeCopy(to: target, space, percents: percents)
         } catch {
             let (copy, isNeeded) = try backend.dropCopy()
@@ -177,26 +179,70 @@ package final class BackendChanger: Sendable {
         try discard(previous)
     }
 
-    /// Creates the empty copy, and makes every check that needs no records in it.
-    private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) {
-        try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
-        let path = try folder.makeCopyPath()
-        let copy = try target.open(path)
+    /// Ends a change whose target is the store that already serves.
+    private func stayOnNamedStore() throws(StorageError) {
+        guard folder.awaitsSecondCopy else {
+            throw StorageError(
+                .unsupported,
+                "the backend keeps its data outside its directory, so a compaction has no second store to copy it to; "
+                    + "use the tools of that store")
+        }
+        try folder.skipSecondCopy()
+        try folder.removeLeftovers(find: settings.findLeftover)
+    }
+
+    /// Opens and claims the store for a copy.
+    /// - Returns: `nil` if the target's options name the store that serves. Discarding it would destroy the data.
+    private func openCopy(to target: Choice, in path: String) throws(StorageError) -> (any StorageBackend)? {
+        let copy: any StorageBackend
         do throws(StorageError) {
-            // Discarding such a copy would destroy the data that it shares with the source.
-            guard try StorageOpening.checkpoint(of: copy) == nil else {
-                throw StorageError(
-                    .unsupported, "the backend keeps its data outside its directory, so it cannot be copied")
+            copy = try target.open(path)
+        } catch {
+            guard error.code == .inUse, isCurrent(target) else { throw error }
+            return nil
+        }
+        let ownership = StoreOwnership(of: copy, partitions: settings.partitions)
+        var isOwn: Bool = false
+        do throws(StorageError) {
+            if let isEmpty = try inspect(ownership, of: target) {
+                isOwn = true
+                // An interrupted copy has left records that may have been deleted since.
+                if !isEmpty { try copy.apply((0..<settings.partitions).map { .wipe(PartitionID(UInt16($0))) }) }
+                try ownership.claim(for: folder.identity)
+                return copy
             }
         } catch {
-            try copy.close()
+            if isOwn, error.code != .foreign { try discard(copy) } else { try copy.close() }
             throw error
         }
+        try copy.close()
+        return nil
+    }
+
+    /// - Returns: whether the store for a copy is empty, or `nil` if it is the store that serves.
+    /// - Throws: `.foreign` if it has other data than that of an interrupted copy.
+    private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
+        // The source is read first: once it has served, a store that has not cannot be the same one.
+        let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
+        let found: StoreOwnership.Content = try ownership.check(for: folder.identity)
+        guard found.owner != nil else { return true }
+        if isCurrent(target) { return nil }
+        guard sourceHasServed, !found.hasServed else { throw StoreOwnership.notEmpty }
+        return false
+    }
+
+    /// Creates the empty copy, and makes every check that needs no records in it.
+    /// - Returns: `false` if there is no second store. See `openCopy`.
+    private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> Bool {
+        try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
+        let path = try folder.makeCopyPath()
+        guard let copy = try openCopy(to: target, in: path) else { return false }
         try backend.beginCopy(to: copy, partitions: settings.partitions, limits: settings.limits)
         guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
         try folder.requireRoom(forCopyIn: path, of: target.files, replacing: current.files)
+        return true
     }
 
     /// Fills and verifies the copy, and switches to it at the end of a flush. Returns the previous backend.

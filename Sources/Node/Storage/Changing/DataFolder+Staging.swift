@@ -2,9 +2,11 @@ import KVProtocols
 
 /// The two places of a backend's files while a running node rewrites them: the data directory itself, and
 /// `.kv/staging`. The marker says which one holds the data, so replacing it is the only step that must be atomic.
-/// Whatever the other place holds is a leftover.
+/// Whatever the other place holds is a leftover. A store that the backend's options name cannot be copied back, so its
+/// files stay in `.kv/staging`.
 extension DataFolder {
     static let stagingName = "staging"
+    private static let finalName = ".kv-final"
 
     /// A store that no longer holds the data, or never did.
     package struct Leftover {
@@ -20,6 +22,15 @@ extension DataFolder {
     var stagingPath: String { "\(path)/.kv/\(Self.stagingName)" }
     /// Holds the copy for the data directory until it has all records.
     var returningPath: String { "\(path)/.kv/returning" }
+
+    /// Whether the data is in the staging directory, and has yet to be copied back.
+    package var awaitsSecondCopy: Bool {
+        // If the directory cannot be listed, the attempt to copy reports that.
+        currentMark.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
+    }
+
+    /// Records that the data stays in the staging directory. Durable on return.
+    func skipSecondCopy() throws(StorageError) { try Self.writeText("", stagingPath, Self.finalName, disk) }
 
     /// The directory in which to open the backend.
     package var backendPath: String { currentMark.isStaged ? stagingPath : path }
@@ -56,7 +67,15 @@ extension DataFolder {
 
     private func remove(_ leftover: Leftover) throws(StorageError) {
         do throws(StorageError) {
-            try leftover.open().destroy()
+            let store: any StorageBackend = try leftover.open()
+            do throws(StorageError) {
+                // Its options may name another node's store by now.
+                try StoreOwnership(of: store, partitions: 0).check(for: identity, adoptsData: true)
+            } catch {
+                try store.close()
+                throw error
+            }
+            try store.destroy()
         } catch {
             guard case .named(let names) = leftover.files else {
                 throw StorageError(

@@ -1,0 +1,48 @@
+/// The mistakes that authors of backends usually make, in the terms of the functions that they have written. `write`
+/// stands for `apply` in a C plugin or a `StorageBackend`.
+enum Mistake: String, CaseIterable {
+    case absentKey = """
+        a read of an absent key must succeed without a value. Do not report it as an error, as an empty value, or \
+        with the value of the next key
+        """
+    case borrowedBytes = """
+        keys and values are binary, and valid only during the call. Copy what you keep, and do not treat them as \
+        text that ends at a zero byte
+        """
+    case noOverwrite = "a write must replace the value of an existing key; a plain insert does not"
+    case delete = "a change without a value must remove the key, and is no error if the key is absent"
+    case keyIdentity = """
+        keys are compared as bytes, in their whole length. Use a binary key type without a collation or a length \
+        limit below 483 bytes
+        """
+    case longValue = "a value of more than 1 MiB must be stored whole; check the size limit of its column or buffer"
+    case scanStart = """
+        a scan must begin at the requested key, not at the first one. In a ByteStore it includes `start` itself
+        """
+    case scanStop = "a scan must end as soon as its callback (`visit`) says so"
+    case scanOrder = """
+        a scan must return keys in the order of memcmp, which compares unsigned bytes, whatever order they were \
+        written in
+        """
+    case batchLimit = """
+        a batch can have more than 100,000 changes. Do not truncate it, or exceed your library's limit of \
+        parameters in one statement
+        """
+    case scanLimit = """
+        a scan must continue until its callback stops it. If your query has a LIMIT or returns pages, request the \
+        next one
+        """
+    case sharedBuffer = "reads run on several threads together, so they must not share a buffer, cursor or statement"
+    case lostOnOpen = "opening must keep the existing data, and a write must not leave its changes only in memory"
+    case noSync = "a write must sync its changes, and the directory of any new or renamed file, before it returns"
+    case tornWrite = """
+        a file is renamed or referred to before it is synced, or opening takes an interrupted last write for corruption
+        """
+    case notAtomic = "the batch is not atomic. Apply all its changes in one transaction, instead of committing each"
+    case readsWait = "a read must not wait for a write's sync; do not share one lock or connection between them"
+    case permanentError = """
+        the store remembers an error. If the same open store cannot succeed later, report the error as poisoned
+        """
+
+    func explaining(_ failure: String) -> String { "\(failure)\n  likely cause: \(rawValue)" }
+}

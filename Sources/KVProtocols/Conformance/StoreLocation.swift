@@ -1,0 +1,73 @@
+package import KVProtocols
+
+/// Where a backend keeps its data. Released backends declare nothing about that, so it is found by experiment.
+package enum StoreLocation: Sendable {
+    case directory
+    /// Elsewhere, such as on a database server.
+    case outside
+
+    private static let marker: String = "location_test"
+
+    /// Writes to a new store, and looks for the write through a copy of the directory that was made before it.
+    /// - Returns: `nil` if the backend fails in another way, which the caller's own use of it will report.
+    /// - Throws: if the options name a store that is not empty, which stays unchanged, or one that cannot be deleted.
+    package static func of(
+        _ factory: BackendFactory, options: [String: OptionValue], in parent: String
+    ) throws(ConformanceFailure) -> StoreLocation? {
+        do {
+            let scratch = try ScratchFolder(in: parent)
+            return try find(in: scratch) { path throws(StorageError) in
+                ConformanceWorker.awaitStarts()
+                return try factory.open(
+                    BackendContext(path: path, partitions: ConformanceSuite.partitions, options: options))
+            }
+        } catch let refusal as Refusal {
+            throw ConformanceFailure(refusal.message)
+        } catch {
+            return nil
+        }
+    }
+
+    /// - Throws: like `of`, and for a store outside its directory.
+    package static func requireMeasurable(
+        _ factory: BackendFactory, options: [String: OptionValue], in parent: String
+    ) throws(ConformanceFailure) {
+        guard try of(factory, options: options, in: parent) == .outside else { return }
+        throw ConformanceFailure(
+            "the backend keeps its data outside its directory, so neither its disk space nor its durability can be "
+                + "measured; run a cluster on it, and measure that with `kv bench`")
+    }
+
+    private struct Refusal: Error {
+        let message: String
+    }
+
+    private static func find(
+        in scratch: ScratchFolder, open: (String) throws(StorageError) -> any StorageBackend
+    ) throws -> StoreLocation {
+        func using<Value>(_ path: String, _ body: (any StorageBackend) throws -> Value) throws -> Value {
+            let backend: any StorageBackend = try open(path)
+            let result = Result { try body(backend) }
+            try backend.close()
+            return try result.get()
+        }
+        let (original, copy) = (try scratch.empty("original"), try scratch.empty("copy"))
+        try using(original) { backend in
+            let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
+            guard try ownership.content().isEmpty else { throw Refusal(message: StoreOwnership.notEmpty.message) }
+        }
+        try FileTree.copy(original, to: copy)
+        try using(original) { try $0.apply([.metadata(.node, marker, [1])]) }
+        guard try using(copy, { try $0.metadata(.node, marker) }) != nil else { return .directory }
+        try using(original) { try $0.destroy() }
+        try using(scratch.empty("next")) { backend in
+            guard try backend.metadata(.node, marker) != nil else { return try backend.destroy() }
+            try backend.apply([.metadata(.node, marker, nil)])
+            throw Refusal(
+                message: "every directory opens the same store, and destroying it leaves its data, so the suite cannot "
+                    + "empty it between cases; implement deleteExternalData in a ByteStore, or delete the data in "
+                    + "destroy. If the data is meant to be in the directory, do not keep it in a global variable")
+        }
+        return .outside
+    }
+}

@@ -1,0 +1,103 @@
+import Foundation
+import KVBrokenEngine
+import KVByteStore
+import KVProtocols
+import KVTestSupport
+import Testing
+
+@testable import KVConformance
+
+/// Whether the conformance suite tells authors what they have done wrong.
+@Suite struct MistakeTests {
+    /// Mistakes that the first failure of the suite must name.
+    private static let basic: [(MistakenStore.Flaw, Mistake)] = [
+        (.absentIsError, .absentKey), (.absentIsEmpty, .absentKey), (.absentIsNext, .absentKey),
+        (.keepsPointer, .borrowedBytes), (.cutsAtZero, .borrowedBytes), (.onlyInserts, .noOverwrite),
+        (.deleteStoresEmpty, .delete), (.absentDeleteFails, .delete), (.ignoresCase, .keyIdentity),
+        (.cutsKeys, .keyIdentity), (.cutsValues, .longValue), (.excludesStart, .scanStart), (.ignoresStart, .scanStart),
+        (.signedOrder, .scanOrder), (.insertionOrder, .scanOrder), (.ignoresVisit, .scanStop),
+        (.sharesBuffer, .sharedBuffer), (.truncatesOnOpen, .lostOnOpen), (.limitsBatches, .batchLimit),
+        (.limitsScans, .scanLimit), (.dropsLongBatches, .batchLimit),
+    ]
+
+    /// Mistakes that only a fault reveals, with the beginning of the case's name.
+    private static let underFaults: [(MistakenStore.Flaw, Mistake, String)] = [
+        (.noSync, .tornWrite, "after a power cut"), (.noDirectorySync, .noSync, "after a power cut"),
+        (.commitsEachKey, .notAtomic, "after a power cut"),
+        (.readsWaitForWrites, .readsWait, "reads go on while"),
+        (.remembersFullDisk, .permanentError, "no space for a single call"),
+    ]
+
+    private func suite(_ flaw: MistakenStore.Flaw, external: String = "") throws -> ConformanceSuite {
+        let worker: ConformanceWorker = try #require(ConformanceWorker.forTests)
+        return ConformanceSuite(
+            MistakenStore.factory, options: ["flaw": .string(flaw.rawValue), "external": .string(external)],
+            worker: worker)
+    }
+
+    private func test(_ start: String) throws -> ConformanceCase {
+        try #require(ConformanceSuite.cases.first { $0.name.hasPrefix(start) })
+    }
+
+    @Test(arguments: basic)
+    func `the first failure names the mistake`(flaw: MistakenStore.Flaw, mistake: Mistake) throws {
+        let suite = try suite(flaw)
+        let failure = try #require(throws: ConformanceFailure.self) {
+            for test in ConformanceSuite.cases.prefix(ConformanceSuite.basicCases.count) { try suite.run(test) }
+        }
+        #expect(failure.message.contains(mistake.rawValue), "\(failure)")
+        #expect(!failure.message.contains("kv_backend.h") && !failure.message.contains("replica"), "\(failure)")
+    }
+
+    @Test(arguments: underFaults)
+    func `a fault names the mistake`(flaw: MistakenStore.Flaw, mistake: Mistake, name: String) throws {
+        let (suite, test) = (try suite(flaw), try test(name))
+        let failure = try #require(throws: ConformanceFailure.self) { try suite.run(test) }
+        #expect(failure.message.contains(mistake.rawValue), "\(failure)")
+    }
+
+    @Test func `without a mistake, the same cases pass`() throws {
+        for test in try ConformanceSuite.basicCases + Set(Self.underFaults.map(\.2)).map(test) {
+            #expect(try suite(.none).run(test) == .passed, "\(test.name)")
+        }
+    }
+
+    @Test func `every mistake is in a table`() {
+        let flaws = Set(Self.basic.map(\.0) + Self.underFaults.map(\.0) + [.none, .keepsExternalData])
+        #expect(flaws == Set(MistakenStore.Flaw.allCases))
+        #expect(Set(Self.basic.map(\.1) + Self.underFaults.map(\.1)) == Set(Mistake.allCases))
+    }
+
+    @Test func `an external store is emptied after each case, and gets no faults`() throws {
+        let place = try TestFolder()
+        let suite = try suite(.none, external: place.path)
+        #expect(try suite.checkStore() == .outside)
+        #expect(try self.suite(.none).checkStore() == .directory)
+        for test in ConformanceSuite.basicCases.prefix(2) { #expect(try suite.run(test) == .passed) }
+        guard case .skipped(let reason) = try suite.run(test("after a power cut")) else { throw CancellationError() }
+        #expect(reason.contains("outside its directory"))
+    }
+
+    @Test func `an external store that cannot be deleted is refused`() throws {
+        let place = try TestFolder()
+        let suite = try suite(.keepsExternalData, external: place.path)
+        let failure = try #require(throws: ConformanceFailure.self) { try suite.checkStore() }
+        #expect(failure.message.contains("deleteExternalData"))
+    }
+
+    @Test func `a store with data is refused untouched`() throws {
+        let (place, directory) = (try TestFolder(), try TestFolder())
+        let context = BackendContext(path: directory.path, partitions: 8, options: ["external": .string(place.path)])
+        let backend = try MistakenStore.factory.open(context)
+        try backend.put(Key("mine"), [UInt8](repeating: 1, count: 1 << 20))
+        #expect(try backend.statistics().bytesOnDisk > 1 << 20, "the external size counts")
+        try backend.close()
+        let file = URL(filePath: "\(place.path)/entries")
+        let (before, suite) = (try Data(contentsOf: file), try suite(.none, external: place.path))
+        for test in ConformanceSuite.cases where test.need != .time {
+            let failure = #expect(throws: ConformanceFailure.self) { try suite.run(test) }
+            #expect(failure?.message.contains("already has data") == true, "\(test.name)")
+        }
+        #expect(try Data(contentsOf: file) == before)
+    }
+}
