@@ -138,6 +138,7 @@ public struct PartitionMachine: Sendable {
     }
 
     private mutating func tick(in turn: inout Turn<some ReplicaStore>) {
+        replica.settleReplacements(store: &turn.store)
         replica.integrity.dropCache()
         replica.backups.dropIdle(now: turn.now)
         if isQuarantined, !isMember, !replica.state.membership.isJoint, replica.state != .empty {

@@ -21,6 +21,15 @@ extension Replica {
         integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
     }
 
+    /// Completes the range sums for the puts that found the backend unavailable.
+    mutating func settleReplacements(store: inout some ReplicaStore) {
+        while let (key, replaced) = store.settleReplacement() {
+            let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
+            integrity.record(key, delta: 0 &- removed, added: replaced == nil ? 1 : 0)
+            guard store.hasTimeInTurn else { return }
+        }
+    }
+
     /// Stores a record unless the same or a newer one is present. Returns whether one of them is now: only then may
     /// this node's vote count.
     ///

@@ -29,6 +29,10 @@ public protocol ReplicaStore {
     /// Stores a record. `replacing` is the version held, as far as it is known: `.absent` and `.found` are trusted and
     /// cost no look-up; with any other value the store itself finds out what to subtract from its digest.
     mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>)
+    /// A `put` cannot look up the replaced version while the backend is unavailable. This does it later for one such
+    /// key, and corrects the digest. Until all are settled, `versions` is `.unreadable`.
+    /// - Returns: `nil` if there is none, or the backend is still unavailable. The default is `nil`.
+    mutating func settleReplacement() -> (key: Key, replaced: Version?)?
     mutating func purge(_ key: Key, replacing: Version)
     mutating func save(_ state: PartitionState)
     mutating func save(_ register: Register)
@@ -77,6 +81,7 @@ public protocol ReplicaStore {
 
 extension ReplicaStore {
     public func prefetch(_ key: Key, value: Bool) -> Bool { true }
+    public mutating func settleReplacement() -> (key: Key, replaced: Version?)? { nil }
     public var isPrefetching: Bool { false }
     public var hasTimeInTurn: Bool { true }
     public func canStoreOnFullDisk(bytes: Int) -> Bool { true }

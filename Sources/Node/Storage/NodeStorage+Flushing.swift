@@ -71,7 +71,7 @@ extension NodeStorage {
             }
             return
         }
-        guard !view.active.isEmpty else { return }
+        guard !view.active.isEmpty, view.unsettled.isEmpty else { return }
         // On a full disk, the space that deletes free is needed now.
         guard isStuck || isMuch || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil) else {
             return
@@ -88,7 +88,7 @@ extension NodeStorage {
     /// - Returns: whether there was such a flush.
     private func takeBackStuckFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
-            !view.active.isEmpty,
+            !view.active.isEmpty, view.unsettled.isEmpty,
             // Many deletes must not use up the journal's space before they have freed any.
             schedule.mayTakeBack || view.active.journalBytes >= reserveUnit, flusher.takeBack()
         else { return false }

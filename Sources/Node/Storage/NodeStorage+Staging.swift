@@ -16,6 +16,22 @@ extension NodeStorage {
         unapplied.noteStored(record.version, in: partition)
     }
 
+    /// Like `put`, if `version` has thrown a temporary error. The digest is wrong, and nothing is flushed, until
+    /// `settle` has found the replaced version.
+    package func putUnsettled(_ partition: PartitionID, _ key: Key, _ record: Record) {
+        put(partition, key, record, replacing: nil)
+        view.markUnsettled(partition, key)
+    }
+
+    package func isSettled(_ partition: PartitionID) -> Bool { view.unsettled[Int(partition.rawValue)] == nil }
+
+    /// Corrects the digest for one `putUnsettled`, with one lookup.
+    /// - Returns: `nil` if the partition is settled.
+    /// - Throws: if the backend is still unavailable.
+    package func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
+        try view.settle(partition)
+    }
+
     /// Removes the key; `replacing` is the result of `version` for it. O(key).
     public func purge(_ partition: PartitionID, _ key: Key, replacing old: Version) {
         view.purge(partition, key, replacing: old)

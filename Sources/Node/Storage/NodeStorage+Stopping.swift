@@ -52,6 +52,7 @@ extension NodeStorage {
             _ = view.endFlush()
         }
         guard !view.active.isEmpty else { return }
+        while let partition = view.unsettled.keys.first { _ = try view.settle(PartitionID(UInt16(partition))) }
         let job = makeJob()
         try job.run(backend, relieve: { [folder] _, holdsValues in folder.ballast.give(keepingHalf: holdsValues) })
         flushed = job.checkpoint.position

@@ -119,7 +119,7 @@ public final class NodeStorage {
     /// Waits until the journal is durable up to its position.
     var pendingJob: FlushJob?
     var schedule: FlushSchedule
-    var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
+    package var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
     var isStopped = false
     /// The level that the folder was raised to since it was opened.
     var raisedLevel: Int?

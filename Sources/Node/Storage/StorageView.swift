@@ -21,6 +21,9 @@ final class StorageView {
     var digests: [PartitionDigest]
     /// The highest version ever put into each partition.
     var newest: [Version]
+    /// By partition, the keys that were written while the backend was unavailable. The versions that they replace
+    /// are still in the digest, and only the backend knows them, so no flush may begin.
+    private(set) var unsettled: [Int: [Key]] = [:]
     /// Recent versions of keys, which match those in the digest.
     private let versions: VersionCache
 
@@ -141,6 +144,30 @@ final class StorageView {
         stage(index, key, .record(record))
     }
 
+    func markUnsettled(_ partition: PartitionID, _ key: Key) {
+        unsettled[Int(partition.rawValue), default: []].append(key)
+    }
+
+    /// Removes the replaced version of one unsettled key from the digest.
+    /// - Returns: `nil` if there is no such key.
+    /// - Throws: if the backend is still unavailable.
+    func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
+        let index = Int(partition.rawValue)
+        guard let key = unsettled[index]?.last else { return nil }
+        let replaced: Version?
+        do {
+            replaced = try backend.version(partition, key)
+        } catch {
+            guard !error.isTemporary else { throw error }
+            // The digest then shows that a record was lost.
+            replaced = .zero
+        }
+        digests[index].update(key, from: replaced, to: nil, seed: seed)
+        unsettled[index]?.removeLast()
+        if unsettled[index]?.isEmpty == true { unsettled[index] = nil }
+        return (key, replaced)
+    }
+
     func purge(_ partition: PartitionID, _ key: Key, replacing old: Version?) {
         let index = Int(partition.rawValue)
         digests[index].update(key, from: old, to: nil, seed: seed)
@@ -178,6 +205,7 @@ final class StorageView {
         registers[index] = nil
         damagedRegisters.remove(index)
         digests[index] = PartitionDigest()
+        unsettled[index] = nil
         versions.forget(index)
         prefetcher.wiped(index)
         active.wipe(index)
@@ -199,7 +227,7 @@ final class StorageView {
         versions.forget(Int(partition.rawValue))
         prefetcher.wiped(Int(partition.rawValue))
         var digest = PartitionDigest()
-        var request = ScanRequest(partition: partition, limit: 4096, values: false)
+        var request = ScanRequest(partition: partition, limit: BackendLoad.scanRecords, values: false)
         while true {
             let page = try scan(request)
             for entry in page.entries {
@@ -211,5 +239,6 @@ final class StorageView {
             request.after = last.key
         }
         digests[Int(partition.rawValue)] = digest
+        unsettled[Int(partition.rawValue)] = nil
     }
 }

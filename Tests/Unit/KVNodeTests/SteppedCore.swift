@@ -34,7 +34,7 @@ final class SteppedCore {
 
     init(
         level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
-        storedPartitions: Int = 1
+        storedPartitions: Int = 1, wrapping wrap: (any StorageBackend) -> any StorageBackend = { $0 }
     ) throws {
         place = try TestFolder(isCreated: false)
         let clock = NodeClock(
@@ -44,7 +44,7 @@ final class SteppedCore {
             wallMilliseconds: { 1_700_000_000_000 })
         storage = try NodeStorage(
             folder: try DataFolder(path: place.path, backendType: "file", disk: disk, newIdentity: 1),
-            backend: try FileBackend.factory.open(BackendContext(path: place.path, partitions: storedPartitions)),
+            backend: wrap(try FileBackend.factory.open(BackendContext(path: place.path, partitions: storedPartitions))),
             partitions: storedPartitions,
             settings: NodeStorage.Settings(seed: 1, segmentBytes: 256 << 10, overlayLimitBytes: overlayBytes),
             driver: .caller, clock: clock

@@ -19,6 +19,8 @@ struct PartitionStore: ReplicaStore {
     private(set) var replacedDamaged: UInt64 = 0
     /// The progress of walks, for people.
     let walkCount = WalkCount()
+    /// When an unavailable backend is logged again, in the storage's milliseconds.
+    private var nextReport: UInt64 = 0
     private(set) var quarantine: Version?
     /// The last failure of a call that can't throw, until the core has logged it.
     var failure: StorageError?
@@ -95,9 +97,26 @@ struct PartitionStore: ReplicaStore {
     /// rebuilt. Recomputing the digest instead would hide any other loss.
     private mutating func replaceDamaged(_ key: Key, _ record: Record) {
         _ = damaged.remove(key)
-        let held = version(of: key)
-        if held != .absent { replacedDamaged += 1 }
-        storage.put(partition, key, record, replacing: held == .absent ? nil : held.value ?? .zero)
+        let held: Version?
+        do {
+            held = try storage.version(partition, key)
+        } catch {
+            guard !error.isTemporary else { return storage.putUnsettled(partition, key, record) }
+            held = .zero
+        }
+        if held != nil { replacedDamaged += 1 }
+        storage.put(partition, key, record, replacing: held)
+    }
+
+    mutating func settleReplacement() -> (key: Key, replaced: Version?)? {
+        do {
+            return try storage.settle(partition)
+        } catch {
+            if storage.nowMilliseconds >= nextReport {
+                (failure, nextReport) = (error, storage.nowMilliseconds + 10_000)
+            }
+            return nil
+        }
     }
 
     mutating func purge(_ key: Key, replacing old: Version) {
@@ -151,6 +170,7 @@ struct PartitionStore: ReplicaStore {
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }
 
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
+        guard storage.isSettled(partition) else { return .unreadable }
         let began = budget.now
         defer { budget.charge(since: began) }
         var page = WalkPage(entries: [], next: after)
@@ -183,7 +203,7 @@ struct PartitionStore: ReplicaStore {
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
         // Where each page costs as much as the whole partition, fewer pages are cheaper.
-        let limit = storage.scansInOrder ? limit : max(limit, 4_096)
+        let limit = storage.scansInOrder ? limit : max(limit, BackendLoad.scanRecords)
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now
         defer { budget.charge(since: began) }
