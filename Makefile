@@ -257,6 +257,11 @@ app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 session-faults: fault-dependencies .build/releases/1d1fc10/kv ## Check sessions and views under faults and an upgrade [SEED=1]
 	Tests/System/Nemesis/sessions $(if $(SEED),--seed $(SEED))
 
+.PHONY: postgresql-test
+postgresql-test: $(if $(KV_EXECUTABLE),,build) ## Run the backend tools and a cluster on a PostgreSQL server
+	@.ci/install-dependencies postgresql
+	KV_EXECUTABLE=$(or $(KV_EXECUTABLE),.build/release/kv) Tests/run postgresql-backend
+
 .PHONY: redis-long
 redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis clients, job queues and Redis under faults [SEED=1]
 	@.ci/install-redis-clients long

@@ -14,7 +14,7 @@ GROUPS = {
     "tools": "tests of the test tools; they need no build",
     "system": "real processes",
     "simulation": "the protocol model, and the simulators' full seed counts",
-    "slow": "conformance of the other backends, a backend as an outside package, deployments of the example service, and the largest requests",
+    "slow": "conformance of the other backends, the examples' packages and deployments, and the largest requests",
     "all": "`make test-all`: the groups unit, extended, tools, system, simulation and slow",
     "seeds": "both simulators and the nemesis, with the seeds that --seed selects",
     "simulated-seeds": "those of them that need no real process or clock",
@@ -190,6 +190,7 @@ LONG = [
     long("upgrade", "make upgrade-test"),
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
     long("sessions", "make session-faults SEED=$seed"),
+    long("postgresql", "make postgresql-test"),
     long("outside-package", "Tests/System/Library/outside"),
     long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
@@ -200,6 +201,7 @@ LONG = [
     long("cluster-seeds-long", "make sim-cluster SEEDS=$seed...$((seed + 2999))"),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
+    system("postgresql-backend", "Backends", "faults", only="long_*.py", minutes=30),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
