@@ -94,8 +94,17 @@ extension RedisConfiguration {
 }
 
 extension BackendConfiguration {
+    /// An option that a plugin rejects may be a misspelled secret.
+    private func secrets(of factory: BackendFactory) -> Set<String> {
+        let declared: Set<String> = factory.secretNames(among: options)
+        guard library != nil, options.count > 1, let description = try? factory.describe(options) else {
+            return declared
+        }
+        return declared.union(factory.rejectedOptions(options, description).map(\.name))
+    }
+
     fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
-        let secrets: Set<String> = backends.first { $0.type == type }?.secretNames(among: options) ?? []
+        let secrets: Set<String> = backends.first { $0.type == type }.map(secrets) ?? []
         let shown = options.masking(secrets).filter { library == nil || $0.key != BackendFactory.libraryOption }
         let options = shown.sorted { $0.key < $1.key }.map { name, option -> (String, JSONNode.Value) in
             switch option {

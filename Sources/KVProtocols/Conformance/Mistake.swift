@@ -17,7 +17,8 @@ enum Mistake: String, CaseIterable {
         """
     case longValue = "a value of more than 1 MiB must be stored whole; check the size limit of its column or buffer"
     case scanStart = """
-        a scan must begin at the requested key, not at the first one. In a ByteStore it includes `start` itself
+        a scan must begin at the requested key, not at the first one. It includes the `start` of a ByteStore, but \
+        excludes the key `after` of the other interfaces
         """
     case scanStop = "a scan must end as soon as its callback (`visit`) says so"
     case scanOrder = """

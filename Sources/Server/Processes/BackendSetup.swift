@@ -115,7 +115,9 @@ struct BackendSetup: Sendable {
         let current = choice(previous ?? wanted, folder)
         let backend = try await EngineOpening.open(in: folder, logger: logger, with: current.open)
         do throws(StorageError) {
-            try claim(backend, for: folder, isController: isController)
+            let hasRun: Bool = isController ? !folder.isNew : try folder.hasJournal()
+            if hasRun, previous == nil { try requireSameStore(backend, as: wanted) }
+            try claim(backend, for: folder, hasRun: hasRun, isController: isController)
         } catch {
             try backend.close()
             throw error
@@ -132,11 +134,24 @@ struct BackendSetup: Sendable {
             settings: settings)
     }
 
+    /// With mistyped options, the node would take its data for lost, and give up its identity.
+    private func requireSameStore(_ backend: any StorageBackend, as wanted: Selection) throws(StorageError) {
+        let earlier: [String: OptionValue] = saved.options(type: wanted.type, marker: wanted.marker)
+        guard backend.capabilities.durable, !earlier.isEmpty, earlier != wanted.options else { return }
+        // `claim` reports a store that cannot be read.
+        guard (try? StoreOwnership(of: backend, partitions: partitions).content().isEmpty) == true else { return }
+        throw StorageError(
+            .foreign,
+            "the backend's options have changed, and name an empty store; restore the previous options. To move the "
+                + "data, use `kv backend convert`. If the previous store is lost, \(StorageError.rebuildAdvice)")
+    }
+
     /// A node that has run only checks the owner. A claim would tie a store that has been emptied to data that the node
     /// is about to give up, and its checkpoint names the directory anyway.
-    private func claim(_ backend: any StorageBackend, for folder: DataFolder, isController: Bool) throws(StorageError) {
+    private func claim(_ backend: any StorageBackend, for folder: DataFolder, hasRun: Bool, isController: Bool)
+        throws(StorageError)
+    {
         let ownership = StoreOwnership(of: backend, partitions: partitions)
-        let hasRun: Bool = isController ? !folder.isNew : try folder.hasJournal()
         do throws(StorageError) {
             if hasRun, !isController {
                 try ownership.check(for: folder.identity, adoptsData: true)

@@ -7,12 +7,12 @@ import KVSystem
 /// The options with which backends were opened in a data directory. After the configuration has changed, they are
 /// needed to read the previous backend's data; a plugin cannot even be loaded without them. They may contain secrets,
 /// so those of a backend are removed when its data is.
-struct SavedBackendOptions {
+package struct SavedBackendOptions {
     private static let maximumBytes = 1 << 20
 
     private let path: String
 
-    init(dataDirectory: String) { path = "\(DataFolder.place(of: dataDirectory))/.kv/backend-options.json" }
+    package init(dataDirectory: String) { path = "\(DataFolder.place(of: dataDirectory))/.kv/backend-options.json" }
 
     /// Empty if none were saved. An unreadable file counts as absent: a backend that needs its options then fails to
     /// load, and the node resyncs from its peers instead.
@@ -34,6 +34,11 @@ struct SavedBackendOptions {
         let kept: [String: [String: Value]] = all.filter { $0.key == Self.key(type, marker) }
         guard kept.count < all.count else { return }
         try FileReplacement.write(Array(JSONEncoder().encode(kept)), to: path)
+    }
+
+    /// For a directory that will not be opened again.
+    package func removeAll() throws {
+        if !all().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
     }
 
     /// All plugins have the same type.

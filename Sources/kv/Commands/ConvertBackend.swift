@@ -50,7 +50,9 @@ struct ConvertBackend: AsyncParsableCommand {
         if access("\(target.path)/.kv", F_OK) != 0 { try DataFolder.requireOutsideOthers(target.path) }
         let options = try BackendOption.parse(option, plugin: plugin)
         let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {
-            try convert(source, to: target, options: options, partitions: partitions)
+            let summary = try convert(source, to: target, options: options, partitions: partitions)
+            try SavedBackendOptions(dataDirectory: source.path).removeAll()
+            return summary
         }
         Output.note(
             summary.records == 0 && summary.wasResumed
@@ -67,6 +69,7 @@ struct ConvertBackend: AsyncParsableCommand {
             return Output.note("now run `kv node --data-dir \(target.path)`; \(fate)")
         }
         let shown = options.masking(try BackendRegistry.factory(type: target.type).secretNames(among: options))
+        if shown != options { Output.note("in the next line, replace \(OptionDeclaration.mask) with the real value") }
         Output.note("now set \"backend\": \(target.configuration(shown)) in the configuration; \(fate)")
     }
 

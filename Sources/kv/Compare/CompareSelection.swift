@@ -71,7 +71,8 @@ enum CompareSelection {
     private static func add(_ option: String, to backends: inout [Backend]) throws {
         guard let index = backends.firstIndex(where: { option.hasPrefix($0.name + ".") }), option.contains("=") else {
             let names = backends.map(\.name).joined(separator: ", ")
-            throw ValidationError("--option expects backend.name=value, not \"\(option)\"; the backends are: \(names)")
+            // The option may contain a secret.
+            throw ValidationError("--option expects backend.name=value; the backends are: \(names)")
         }
         backends[index].options.append(String(option.dropFirst(backends[index].name.count + 1)))
         guard try backends[index].candidate.options[BackendFactory.libraryOption] == nil else {

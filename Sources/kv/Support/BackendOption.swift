@@ -9,7 +9,8 @@ enum BackendOption {
         var options: [String: OptionValue] = [:]
         for text in texts {
             guard let sign = text.firstIndex(of: "="), sign != text.startIndex else {
-                throw ValidationError("'\(text)' is not of the form name=value")
+                // The text may contain a secret.
+                throw ValidationError("an option is not of the form name=value")
             }
             options[String(text[..<sign])] = value(String(text[text.index(after: sign)...]))
         }

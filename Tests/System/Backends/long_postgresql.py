@@ -85,6 +85,12 @@ class ToolTests(Case):
         self.cluster.start()
         self.check()
 
+    def test_a_mistyped_option_is_not_printed(self):
+        self.prepare(database.backend("a") | {"options": {"adress": database.address}})
+        self.assertIn('"adress"', self.kv("config", "show", "--config", self.cluster.path))
+        for command in "verify", "compare":
+            self.kv("backend", command, "--plugin", database.library, "--option", f"address:{PASSWORD}", status=64)
+
     def test_offline_conversions_in_both_directions(self):
         self.start(LMDB)
         self.write(200)
@@ -102,6 +108,7 @@ class ToolTests(Case):
         self.check()
         self.cluster.stop()
         self.kv("backend", "convert", "--from", there, "--to", f"lmdb:{back}", *database.flags("a", "--from-"))
+        self.assertNotIn(PASSWORD, (self.folder / "there/.kv/backend-options.json").read_text())
         self.configure("worker1", LMDB | {"path": back})
         self.cluster.start()
         self.check()
@@ -146,6 +153,27 @@ class NodeTests(Case):
                 self.configure(name, database.backend(name))
         self.cluster.start()
         self.write()
+        self.check()
+
+    def test_a_mistyped_table_costs_nothing(self):
+        self.start(database.backend("a"), LMDB, LMDB)
+        self.write(100)
+        identity = self.cluster.ask("/nodes/worker1")["id"]
+        self.cluster.servers["worker1"].stop(120)
+        self.configure("worker1", database.backend("typo"))
+        self.assertIn("restore the previous options", self.await_refusal("worker1"))
+        self.restart("worker1", database.backend("a"))
+        self.check()
+        self.assertEqual(self.cluster.ask("/nodes/worker1")["id"], identity)
+
+    def test_an_idle_node_reports_that_its_database_is_down(self):
+        self.start(database.backend("a"))
+        self.write()
+        database.stop()
+        try:
+            eventually(lambda: "storage is degraded" in str(self.cluster.ask("/nodes/worker1")), "the reason")
+        finally:
+            database.start()
         self.check()
 
     def test_a_wiped_node_is_rebuilt_after_following_the_advice(self):

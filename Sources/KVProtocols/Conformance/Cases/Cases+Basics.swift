@@ -45,6 +45,8 @@ extension ConformanceSuite {
         try store.put(first, [1])
         try store.blaming(.scanStart) {
             try store.expectEqual(store.keys(first.partition, prefix: "{t}m"), [first], "a scan from the only key")
+            let rest: ScanPage = try store.backend.scan(ScanRequest(partition: first.partition, after: first, limit: 1))
+            try store.expectEqual(rest.entries.map(\.key), [], "a scan after the only key")
         }
         let keys: [Key] = try [first] + ["{t}é", "{t}aa", "{t}z", "{t}B"].map { try Key($0) }
         for key in keys.dropFirst() { try store.put(key, [1]) }

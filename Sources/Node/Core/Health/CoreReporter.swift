@@ -5,19 +5,25 @@ import Logging
 
 /// Summarizes the core's parts for heartbeats, health and metrics. Each summary is O(partitions).
 struct CoreReporter {
-    private var isFailureLogged = false
+    private var statisticsFailure: StorageError?
 
     mutating func report(on core: NodeCore) -> CoreReport {
         let (storage, cluster, all) = (core.context.storage, core.cluster, core.replicas.all)
         let members = all.filter { $0.machine.isMember }
         let statistics = statistics(core.context)
         core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
+        // Statistics are all that an idle node asks of its backend.
+        let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
+        // A leader also asks its peers for the records that it cannot read during an outage.
+        let damaged: Int = all.reduce(0) {
+            $0 + max($1.store.damaged.keys.count, outage == nil ? $1.machine.damagedCount : 0)
+        }
         return CoreReport(
             identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
-            failure: storage.failure, degradation: storage.degradationBesidesHang,
+            failure: storage.failure, degradation: storage.degradationBesidesHang ?? outage,
             refusal: cluster.controllerRefusal, isRolledBack: cluster.isRolledBack,
             statistics: statistics, overlayBytes: storage.overlayBytes,
-            damaged: all.reduce(0) { $0 + max($1.store.damaged.keys.count, $1.machine.damagedCount) },
+            damaged: damaged,
             replacedDamaged: all.reduce(0) { $0 + $1.store.replacedDamaged }, lastScrub: core.auditor.lastScrub,
             replicas: members.count, leaderless: members.count { $0.machine.leader == nil },
             leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
@@ -56,14 +62,14 @@ struct CoreReporter {
         guard context.storage.failure == nil else { return nil }
         do {
             let statistics = try context.storage.statistics()
-            isFailureLogged = false
+            statisticsFailure = nil
             return statistics
         } catch {
             // Every heartbeat needs the statistics, so only the first failure in a row is logged.
-            if !isFailureLogged {
+            if statisticsFailure == nil {
                 context.logger.warning("failed to read storage statistics", metadata: ["error": "\(error)"])
             }
-            isFailureLogged = true
+            statisticsFailure = error
             return nil
         }
     }
