@@ -143,14 +143,16 @@ class NodeTests(Case):
         self.addCleanup(self.cluster.kill)
         self.cluster.start(wait=False)
         names = ["worker1", "worker2"]
-        eventually(lambda: any(self.cluster.servers[name].ended_by_itself() for name in names), "a refusal")
-        refused = [name for name in names if "of its own" in self.log(name)]
+
+        def has_exited(name):
+            return self.cluster.servers[name].ended_by_itself() is not None
+
+        eventually(lambda: all(has_exited(name) or "node started" in self.log(name) for name in names), "both starts")
+        refused = list(filter(has_exited, names))
         self.assertTrue(refused)
-        # Both may have lost the race, and the second may be about to say so.
-        self.cluster.kill()
-        for name in names:
-            if name in refused or "of its own" in self.log(name) or "node started" not in self.log(name):
-                self.configure(name, database.backend(name))
+        for name in refused:
+            self.assertIn("of its own", self.log(name))
+            self.configure(name, database.backend(name))
         self.cluster.start()
         self.write()
         self.check()
