@@ -56,8 +56,7 @@ struct CompareRunner: Sendable {
         }
         for index in backends.indices {
             if backends[index].library != nil {
-                let inspection = try await run(.inspect, index, in: workspace) { _ in }
-                guard case .inspected(let secrets) = inspection.result else { throw failure(index, inspection) }
+                let secrets: Set<String> = try await inspect(index, in: workspace)
                 rows[index].candidate.options = rows[index].candidate.options.masking(secrets)
                 rows[index].durability = try await checkDurability(index, in: workspace)
             }
@@ -69,6 +68,17 @@ struct CompareRunner: Sendable {
             if outcome.figures == nil { throw failure(index, outcome) }
         }
         return rows
+    }
+
+    /// Returns the names of the plugin's secret options.
+    private func inspect(_ index: Int, in workspace: String) async throws -> Set<String> {
+        let outcome = try await run(.inspect, index, in: workspace) { _ in }
+        switch outcome.result {
+        case .inspected(let secrets): return secrets
+        case .failed: throw failure(index, outcome)
+        // It has crashed, which the durability check reports without ending the comparison.
+        default: return Set(try backends[index].candidate.options.keys)
+        }
     }
 
     private func checkDurability(_ index: Int, in workspace: String) async throws -> CompareDurability {
