@@ -104,8 +104,9 @@ package struct StoreOwnership {
         .foreign,
         """
         the backend's store belongs to another data directory. If another node uses it, change this backend's options \
-        to name a store of its own. If this directory was wiped or its data was moved aside, delete the store's \
-        content. If files were copied here, restore this directory's own
+        to name a store of its own. If files were copied here, restore this directory's own. If this directory was \
+        wiped or its data was moved aside, the store may be the only copy: delete the store's content only if the \
+        other replicas are complete
         """)
 
     package static let notEmpty = StorageError(

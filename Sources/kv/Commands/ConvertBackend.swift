@@ -143,7 +143,10 @@ struct BackendPlace {
     func place(options: [String: OptionValue], flag: String = "--plugin") throws -> StorageConversion.Place {
         // The directory records its library, but root must not run code that the directory's owner has chosen.
         guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
-            throw CommandFailure(.error, "the backend of \(path) is a plugin; name it with \(flag) LIBRARY")
+            throw CommandFailure(
+                .error,
+                "the backend of \(path) is a plugin; name it with \(flag) LIBRARY, and give any options of the node "
+                    + "with \(flag.replacing("plugin", with: "option")) NAME=VALUE")
         }
         if options[BackendFactory.libraryOption] != nil, try !BackendRegistry.factory(type: type).loadsLibrary {
             throw ValidationError("the backend of \(path) is \(type), which is not a plugin; remove \(flag)")

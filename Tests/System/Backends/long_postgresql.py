@@ -9,9 +9,13 @@ import re
 import shutil
 import threading
 import unittest
+import urllib.request
 
-from case import BackendCase
+from case import RAW, BackendCase
 from harness.http import request
+from harness.program import executable
+from harness.redis_servers import RedisCluster
+from harness.resp import Connection
 from harness.waiting import eventually
 from postgresql import PASSWORD, PostgreSQL
 
@@ -107,7 +111,9 @@ class ToolTests(Case):
         self.write()
         self.check()
         self.cluster.stop()
-        self.kv("backend", "convert", "--from", there, "--to", f"lmdb:{back}", *database.flags("a", "--from-"))
+        command = ["backend", "convert", "--from", there, "--to", f"lmdb:{back}"]
+        self.assertRegex(self.kv(*command, status=1), "--from-plugin LIBRARY.*--from-option NAME=VALUE")
+        self.kv(*command, *database.flags("a", "--from-"))
         self.assertNotIn(PASSWORD, (self.folder / "there/.kv/backend-options.json").read_text())
         self.configure("worker1", LMDB | {"path": back})
         self.cluster.start()
@@ -184,12 +190,102 @@ class NodeTests(Case):
         self.cluster.servers["worker1"].stop(120)
         shutil.rmtree(self.data("worker1"))
         before = database.digest("a")
-        self.assertIn("delete the store's content", self.await_refusal("worker1"))
+        advice = self.await_refusal("worker1")
+        self.assertIn("delete the store's content only if the other replicas are complete", advice)
         self.assertEqual(database.digest("a"), before)
         database.query("DELETE FROM a")
         self.cluster.start()
         self.cluster.await_settled()
         self.check()
+
+
+class OutageTests(Case):
+    """One replica, so that no peer can replace a lost write."""
+
+    def put(self, key, value):
+        address = self.cluster.http["worker1"]
+        return request(address, "PUT", f"/kv/{key}?timeout=2000", {"Content-Type": RAW}, value)[0]
+
+    def overwrite_all(self):
+        """Returns the number of acknowledged writes. It stops at the first failure, whose key is then uncertain."""
+        acknowledged = 0
+        for key in list(self.values):
+            value = self.random.randbytes(20)
+            if self.put(key, value) != 200:
+                self.uncertain = key
+                break
+            self.values[key], acknowledged = value, acknowledged + 1
+        return acknowledged
+
+    def start_with_flushed_data(self):
+        self.start(database.backend("a"))
+        self.write(100)
+        self.restart("worker1")
+        self.uncertain = None
+
+    def check_after_restart(self):
+        self.cluster.start()
+        if self.uncertain:
+            self.values[self.uncertain] = b"written again"
+            eventually(lambda: self.put(self.uncertain, b"written again") == 200, "a write")
+        self.check()
+        self.restart("worker1")
+        self.check()
+        self.assertEqual(re.findall(r".*(?:corrupt|quarantine).*", self.log("worker1")), [])
+
+    def interrupt_during_outage(self, interrupt):
+        self.start_with_flushed_data()
+        database.stop()
+        try:
+            self.assertGreater(self.overwrite_all(), 0)
+            interrupt(self.cluster.servers["worker1"])
+        finally:
+            database.start()
+        self.check_after_restart()
+
+    def test_a_node_is_stopped_during_an_outage(self):
+        self.interrupt_during_outage(lambda server: self.assertEqual(server.stop(120), 1, server.log_end()))
+
+    def test_a_node_is_killed_during_an_outage(self):
+        self.interrupt_during_outage(lambda server: server.kill())
+
+    def test_the_databases_disk_is_full(self):
+        self.start_with_flushed_data()
+        body = "BEGIN RAISE disk_full; END"
+        database.query(f"CREATE OR REPLACE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $${body}$$")
+        database.query("CREATE TRIGGER is_full BEFORE INSERT ON a EXECUTE FUNCTION refuse()")
+        self.assertGreater(self.overwrite_all(), 0)
+        server = self.cluster.servers["worker1"]
+        self.assertEqual(server.stop(120), 1, server.log_end())
+        database.query("DROP TRIGGER is_full ON a")
+        self.check_after_restart()
+
+
+class FeatureTests(Case):
+    def test_redis_expiry_watches_and_backups(self):
+        self.cluster = RedisCluster(executable(build=False), self.folder / "cluster", 1, settings={"partitions": 4})
+        self.configure("worker1", database.backend("a"))
+        self.enterContext(self.cluster)
+        with Connection(self.cluster.redis()) as redis:
+            self.assertEqual(redis.call("RPUSH", "queue", *range(2000)), 2000)
+        self.kv("put", "app/kept", "1")
+        self.kv("snapshot", "save", self.folder / "backup")
+        self.kv("put", "app/kept", "2")
+        self.restart("worker1")
+        with urllib.request.urlopen(f"{self.cluster.url('worker1')}/watch?prefix=app/", timeout=120) as watch:
+            names = (line.removeprefix(b"event:").strip() for line in watch if line.startswith(b"event:"))
+            events = (name for name in names if name != b"heartbeat")
+            self.assertEqual(next(events), b"reset")
+            self.kv("put", "app/brief", "1", "--ttl", "2")
+            self.assertEqual(list(itertools.islice(events, 2)), [b"put", b"expire"])
+        with Connection(self.cluster.redis()) as redis:
+            self.assertEqual(redis.call("DEL", "queue"), 1)
+        self.kv("snapshot", "restore", "--replace", "--yes", self.folder / "backup")
+        self.restart("worker1")
+        self.assertEqual(self.kv("ls", "app/").split(), ["app/kept"])
+        self.assertEqual(self.kv("get", "app/kept").strip(), "1")
+        with Connection(self.cluster.redis()) as redis:
+            self.assertEqual(redis.call("LRANGE", "queue", 0, -1), [b"%d" % number for number in range(2000)])
 
 
 class RestartTests(Case):
