@@ -73,6 +73,12 @@ struct CompareRunner: Sendable {
     /// Returns the names of the plugin's secret options.
     private func inspect(_ index: Int, in workspace: String) async throws -> Set<String> {
         let outcome = try await run(.inspect, index, in: workspace) { _ in }
+        guard outcome.ending != .signal(SIGALRM) else {
+            throw CommandFailure(
+                .error,
+                "cannot measure \(backends[index].name): it did not open a new store and write to it within "
+                    + "\(CompareWorker.inspectionSeconds) s; check its options, and any server that it uses")
+        }
         switch outcome.result {
         case .inspected(let secrets): return secrets
         case .failed: throw failure(index, outcome)

@@ -31,6 +31,9 @@ enum CompareWorker {
         case failed(String)
     }
 
+    /// After this time, SIGALRM terminates the inspection of a plugin that hangs.
+    static let inspectionSeconds: UInt32 = 60
+
     private static let flag = "--backend-compare-worker"
     /// Separates messages from whatever a plugin prints.
     private static let prefix = "kv-compare:"
@@ -66,6 +69,7 @@ enum CompareWorker {
         var options: [String: OptionValue] = candidate.options
         options[BackendFactory.libraryOption] = candidate.library.map(OptionValue.string)
         if case .inspect = job.work {
+            alarm(inspectionSeconds)
             let factory: BackendFactory = try BackendRegistry.factory(type: candidate.type)
             try StoreLocation.requireMeasurable(factory, options: options, in: job.directory)
             return .inspected(secrets: factory.secretNames(among: options))

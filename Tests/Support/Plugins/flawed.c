@@ -6,6 +6,7 @@
  *     crash         kills its process at the first read
  *     drops large   acknowledges values of 1 MiB without storing them
  *     hangs         never finishes opening in a node, and writes its process ID to the file TEST_PID_FILE
+ *     never opens   never finishes opening, and shortens the process's alarm, if it has one, to a second
  *
  * With -DVOLATILE, it declares that it is not durable.
  */
@@ -33,6 +34,10 @@ static void hang(void) {
 static int32_t flawed_open(const kv_open *request, kv_store **result, kv_error *error) {
     if (request->option_count > 0) snprintf(fault, sizeof fault, "%s", request->options[0].value);
     if (is("hangs") && strstr(request->path, "/kv-conformance-") == NULL) hang();
+    if (is("never opens")) {
+        if (alarm(0) > 0) alarm(1);
+        for (;;) pause();
+    }
     kv_open plain = *request;
     plain.option_count = 0;
     int32_t code = open_store(&plain, result, error);

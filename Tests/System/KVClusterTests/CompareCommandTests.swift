@@ -117,6 +117,14 @@ import Testing
         #expect(result.errors.contains("kv backend verify --plugin \(library) --option 'fault=no sync'"))
     }
 
+    @Test func `a plugin that never opens ends the comparison`() async throws {
+        let library = try await FlawedPlugin.compile(in: logs)
+        let arguments = ["--backends", ",", "--plugin", library, "--option", "flawed.fault=never opens"]
+        let result = try await compare(Self.quick + arguments)
+        #expect(result.status == 1)
+        #expect(result.errors.contains("did not open a new store and write to it within 60 s"), "\(result.errors)")
+    }
+
     @Test func `an interrupted comparison removes its files`() async throws {
         let arguments = ["--path", disk.path, "--backends", "lmdb", "--keys", "10", "--duration", "60s"]
         let process = try TestProcess(Executable.path(), ["backend", "compare"] + arguments, log: logs.path + "/kv")
