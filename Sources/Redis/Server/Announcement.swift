@@ -23,7 +23,7 @@ final class Announcement {
         (self.kind, self.topics, self.quota, self.confirmations) = (kind, topics, quota, confirmations)
     }
 
-    /// - Parameter onDone: not called if it is done when this returns.
+    /// - Parameter onDone: not called if the announcement is already done when this returns.
     func start(with client: DatabaseClient, onDone: @escaping () -> Void) {
         let precedesWrites: Bool = if case .addition(let precedesWrites) = kind { precedesWrites } else { false }
         client.announce(topics, precedesWrites: precedesWrites) { [self] in
@@ -34,7 +34,7 @@ final class Announcement {
         isStarted = true
     }
 
-    /// Continues with no client waiting, at the quota's expense. A removal starts now, or the executor would keep
+    /// Continues with no client waiting, charged to the quota. A removal starts now, or the executor would keep
     /// counting the subscriber.
     func detach(with client: DatabaseClient) {
         if case .removal = kind, !isStarted { start(with: client) {} }

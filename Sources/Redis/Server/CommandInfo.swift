@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// COMMAND, answered from the command table.
+/// COMMAND, served from the command table.
 enum CommandInfo {
     static func run(_ arguments: [Bytes]) throws -> Reply {
         let all = CommandTable.groups.flatMap(\.commands)

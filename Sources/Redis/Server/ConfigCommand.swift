@@ -2,7 +2,8 @@ import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
 
-/// CONFIG GET and CONFIG SET. The listener handles its own settings, and asks the leader for that of the database.
+/// CONFIG GET and CONFIG SET. The listener handles its own settings, and forwards requests for the database's setting
+/// to the leader.
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
         // Older leaders do not know the setting, which is then always empty.

@@ -23,7 +23,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var parser = RequestParser()
     /// The output that has not been passed to the channel.
     private var backlog = OutputQueue()
-    /// The backlog and what the channel holds.
+    /// The backlog plus the bytes that the channel holds.
     private var unsentBytes = 0
     private var progressAt: UInt64 = 0
     /// Whether the parser needs more input.
@@ -95,7 +95,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         advance()
     }
 
-    /// Resets and failed handshakes are the client's to report.
+    /// Connection resets and failed handshakes are left to the client to report.
     func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
 
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
@@ -126,7 +126,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         }
     }
 
-    /// Closes the connection once the pipeline that it has begun is answered.
+    /// Closes the connection once the client's current pipeline has received its replies.
     func beginShutdown() { awaitPipelineEnd() }
 
     func close() {
@@ -147,10 +147,10 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     // MARK: Progress
 
-    /// Parses, runs and answers as many commands as the limits allow.
+    /// Parses, runs and replies to as many commands as the limits allow.
     func advance() {
         guard let pipeline, let session else { return }
-        // Nobody would receive the element.
+        // No client would receive the element.
         if hasInputEnded, pipeline.isBlocked { return close() }
         if pipeline.takeNewRejection() { awaitPipelineEnd() }
         var hadOutputRoom: Bool

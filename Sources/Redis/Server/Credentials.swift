@@ -8,7 +8,7 @@ struct Credentials {
     private let prefix: Bytes
     private let readers: ConnectionLimit
     private var authorization: String?
-    /// Set if the last token was read-only. The connection counts for it even after RESET.
+    /// Set if the last token was read-only. The connection counts towards that token's limit even after RESET.
     private var place: ConnectionLimit.Place?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool

@@ -72,7 +72,7 @@ final class Listener: ClientHost {
         sweep()
     }
 
-    /// Starts no further pipeline, and closes each connection once its commands are answered.
+    /// Starts no further pipeline, and closes each connection once its commands have received their replies.
     func stop() -> EventLoopFuture<Void> {
         isStopping = true
         for connection in connections.values { connection.beginShutdown() }

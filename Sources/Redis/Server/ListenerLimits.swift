@@ -22,8 +22,9 @@ package enum ListenerLimits {
     package static let stalledOutput: UInt64 = 60_000
     package static let authenticationTimeout: UInt64 = 30_000
 
-    /// What closed connections may leave behind for the leader. It applies to the writes of a listener, beyond which
-    /// they are discarded, and to the subscriptions of a quota, beyond which new ones wait.
+    /// The limit on the work that closed connections may leave behind for the leader. It applies to a listener's
+    /// writes, which are discarded beyond it, and to a quota's subscription changes, beyond which new subscriptions
+    /// wait.
     static let abandonedBytes: Int = 32 << 20
     /// How many milliseconds such a subscription waits before it is rejected.
     static let subscriptionWait: UInt64 = 30_000

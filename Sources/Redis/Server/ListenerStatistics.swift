@@ -41,7 +41,7 @@ extension ListenerStatistics.Calls {
 }
 
 extension Request {
-    /// The command with which the client has started it.
+    /// The name of the command with which the client started the request.
     var commandName: String? {
         switch body {
         case .call(let call): call.command.name

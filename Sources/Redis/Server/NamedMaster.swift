@@ -1,17 +1,17 @@
 import KVRedisExecutor
 
-/// The listener that Sentinel replies name, and the changes that its subscribers must hear of.
+/// The listener that Sentinel replies name as the master, and the changes that subscribers must be notified of.
 ///
-/// Some clients ask only once and then rely on `+switch-master`. So all listeners have to agree on the master, or its
-/// failure would be a change for none of the others. But clients drop their connections on each announcement, so a
-/// failed poll alone causes none.
+/// Some clients query only once and then rely on `+switch-master`. So all listeners have to agree on the master, or
+/// none of the other listeners would see its failure as a change. But clients drop their connections on each
+/// announcement, so a failed poll alone causes none.
 struct NamedMaster {
     struct Switch: Equatable {
         let old: String
         let new: String
     }
 
-    /// How many milliseconds a new leader gets to hear from all listeners.
+    /// How many milliseconds a new leader gets to receive polls from all listeners.
     private static let settlingMilliseconds: UInt64 = 1_000
 
     private let own: String

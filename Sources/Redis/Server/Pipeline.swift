@@ -7,9 +7,9 @@ enum Action {
     /// An encoded reply.
     case reply(Bytes)
     case request(Request)
-    /// Starts when the earlier commands have been answered, and reports an encoded reply.
+    /// Starts when the earlier commands have their replies, and reports an encoded reply.
     case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
-    /// Starts when the earlier requests have been answered, without waiting for earlier announcements.
+    /// Starts when the earlier requests have their replies, without waiting for earlier announcements.
     case announcement(Announcement)
 }
 
@@ -139,7 +139,7 @@ final class Pipeline {
         if actions.isEmpty, isInputDrained { (hasApplied, rejection) = (false, nil) }
     }
 
-    /// An earlier PUBLISH of this connection must not see a subscription, so they stop at the next request.
+    /// Stops at the next request, because a PUBLISH of this connection must not see a subscription that follows it.
     private func startAnnouncements() {
         for action in actions {
             if case .request = action { return }

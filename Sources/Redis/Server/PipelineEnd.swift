@@ -1,13 +1,13 @@
 /// Finds the end of the pipeline that a client is sending. The protocol does not mark it, and an empty socket may only
-/// mean that the rest is still on its way. So the connection holds back its replies and waits for silence: whatever
-/// arrives until then was sent without knowledge of those replies.
+/// mean that the rest is still in flight. So the connection holds back its replies and waits for silence: any input
+/// that arrives until then was sent without knowledge of those replies.
 ///
 /// It counts ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent client.
 struct PipelineEnd {
     enum Verdict {
         case pending
         case reached
-        /// The client keeps sending, and no end can be told.
+        /// The client keeps sending, and no end can be detected.
         case overdue
     }
 

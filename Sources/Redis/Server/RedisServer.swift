@@ -28,7 +28,7 @@ package struct RedisServer: Service {
         (self.metrics, self.audit, self.loop, self.logger, self.bindError) = (metrics, audit, loop, logger, bindError)
     }
 
-    /// Serves until graceful shutdown or cancellation, and then answers the commands in progress.
+    /// Serves until graceful shutdown or cancellation, and then finishes the commands in progress.
     package func run() async throws {
         let listener = try await loop.submit {
             let listener = try Listener(
@@ -72,7 +72,7 @@ package struct RedisServer: Service {
     }
 }
 
-/// Answers clients that do not use TLS, which would otherwise only see the connection close.
+/// Sends an error to clients that do not use TLS, which would otherwise only see the connection close.
 private final class PlaintextGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -29,7 +29,7 @@ enum SentinelCommand {
         }
     }
 
-    /// Each listener tells its own subscribers, as each Sentinel does.
+    /// Each listener notifies its own subscribers, as each Sentinel does.
     static func announce(_ change: NamedMaster.Switch, _ listener: Listener) {
         let (old, new) = (split(change.old), split(change.new))
         let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"

@@ -1,9 +1,9 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// What a connection's commands reveal about its client.
+/// Information about a client, inferred from its connection's commands.
 struct SessionActivity {
-    /// All that StackExchange.Redis sends to a Sentinel. To a master, it sends CLIENT and CONFIG first.
+    /// All commands that StackExchange.Redis sends to a Sentinel. To a master, it sends CLIENT and CONFIG first.
     private static let sentinelCommands: Set<String> = [
         "auth", "hello", "info", "ping", "psubscribe", "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
     ]

@@ -2,7 +2,7 @@ import KVRedisCommands
 import KVRedisExecutor
 
 /// A listener's slowest recent requests, timed from their submission to their reply. The commands that the listener
-/// answers itself are never logged, so neither are the tokens in AUTH and HELLO.
+/// handles itself are never logged, so neither are the tokens in AUTH and HELLO.
 struct SlowLog {
     private struct Entry {
         let id: Int
@@ -26,19 +26,19 @@ struct SlowLog {
         "HELP", "    Print this help.",
     ]
 
-    /// In microseconds. A negative one turns the log off.
+    /// In microseconds. A negative value turns the log off.
     var threshold: Int64 = 10_000
     var maximumLength: Int = 128 {
         didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
     }
     private var entries: ArraySlice<Entry> = []
-    /// Separate, so that read-only tokens cannot displace the entries of others.
+    /// Separate, so that read-only tokens cannot displace the entries of other clients.
     private var readOnlyEntries: ArraySlice<Entry> = []
     private var nextID: Int = 0
 
     func isSlow(microseconds: UInt64) -> Bool { threshold >= 0 && microseconds >= UInt64(threshold) }
 
-    /// Pipelined requests are answered together, so they get one entry, which shows the most likely cause.
+    /// Pipelined requests get their replies together, so they get one entry, which shows the most likely cause.
     mutating func add(_ requests: ArraySlice<Request>, microseconds: UInt64, wall: UInt64, from session: Session) {
         guard let request = requests.first(where: Self.mayBeLong) ?? requests.first else { return }
         let arguments: [Bytes] =

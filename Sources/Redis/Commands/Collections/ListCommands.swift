@@ -82,7 +82,7 @@ enum ListCommands {
         let (tree, limit) = (list.tree(), count == 0 ? Int.max : Int(clamping: count.magnitude))
         let found = try tree.ranks(of: arguments[3], in: tree.ranks, reversed: count < 0, limit: limit)
         guard !found.isEmpty else { return .count(0) }
-        // From the end, so that the remaining ranks stay valid, and in runs of adjacent elements.
+        // Remove from the end, so that the remaining ranks stay valid. Adjacent elements are removed as one range.
         var pending = count < 0 ? found.reversed() : found
         while let last = pending.popLast() {
             var first = last

@@ -43,7 +43,7 @@ enum ListPopCommands {
         },
     ]
 
-    /// The arguments of LMPOP, from the number of keys on.
+    /// The arguments of LMPOP, starting at `numkeys`.
     private struct MultiplePop {
         let keys: [Bytes]
         let end: ListEnd

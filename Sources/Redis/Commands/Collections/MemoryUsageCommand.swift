@@ -6,7 +6,7 @@ enum MemoryUsageCommand {
     static let all = [Command("memory", -2, keys: .range(first: 2, last: 2), usage)]
 
     private static let defaultSamples = 5
-    /// A page's header and stamp, its link in the parent and its number in its name.
+    /// The bytes of a page's header and stamp, of the link in its parent, and of the page number in its key.
     private static let pageOverhead = 36
 
     private static func usage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -38,7 +38,7 @@ enum MemoryUsageCommand {
         return samples
     }
 
-    /// Extrapolates from the first items, and reads no long field.
+    /// Extrapolates from the first items, without reading any long field.
     private static func itemBytes(of tree: Tree, samples: Int) throws -> Double {
         let sample = tree.ranks.prefix(samples)
         var (walk, bytes) = (TreeWalk(store: tree.store, reversed: false, prefetching: nil), 0.0)

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// A stored record as the console and `kv` show it. The texts may contain control characters.
+/// A stored record as the console and `kv` show it. Its strings may contain control characters.
 package struct RecordDescription: Hashable, Sendable {
     package static let maximumElements = 20
     private static let maximumTextBytes = 200
@@ -14,9 +14,9 @@ package struct RecordDescription: Hashable, Sendable {
     package private(set) var count: Int?
     /// The first elements, in the form of `CollectionPreview`, as far as the given pages contain them.
     package private(set) var elements: [[String]] = []
-    /// The page with which there would be more elements.
+    /// The page to fetch next to get more elements.
     package private(set) var needs: Key?
-    /// Whether the records do not fit together, as when the collection changed between their reads.
+    /// Whether the records are inconsistent with each other, for example because the collection changed between reads.
     package private(set) var isInconsistent = false
 
     /// `nil` for a plain string, and for a record that does not belong to a Redis database.

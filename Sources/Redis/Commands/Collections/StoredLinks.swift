@@ -3,7 +3,7 @@ import KVProtocols
 /// The references between stored records, for tools that copy or delete records without a listener.
 package enum StoredLinks {
     /// The tree ID of a collection that has pages; `nil` for any other value. The start of the value is enough, unless
-    /// its key was cut.
+    /// its key was truncated.
     package static func tree(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         return head.pageCount > 0 ? head.tree : nil
@@ -20,7 +20,7 @@ package enum StoredLinks {
         (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
     }
 
-    /// Whether it is a marked root or a stream that only executors of cluster level 9 can read.
+    /// Whether the value is a marked root or a stream that only executors of cluster level 9 can read.
     package static func needsLevel9(_ value: Bytes) -> Bool {
         guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
             return WriteSetMarker(stored: value) != nil
@@ -32,8 +32,8 @@ package enum StoredLinks {
         return metadata.count > 16
     }
 
-    /// The share of a head in its tree's balance. The shares of the head and all pages add up to 0 if every page is the
-    /// one that its parent refers to. `nil` if the head is invalid.
+    /// A head's contribution to its tree's balance. The contributions of the head and all pages add up to 0 if every
+    /// page is the one that its parent refers to. `nil` if the head is invalid.
     package static func balance(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)
@@ -43,7 +43,7 @@ package enum StoredLinks {
         return roots.reduce(0) { $0 &+ references(of: $1) }
     }
 
-    /// The share of a page in its tree's balance; `nil` if the page is invalid.
+    /// A page's contribution to its tree's balance; `nil` if the page is invalid.
     package static func balance(ofPage number: Int, _ value: Bytes) -> UInt64? {
         guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed() else { return nil }
         let body: Int = value.count - reader.remaining

@@ -16,7 +16,8 @@ package final class Command: Sendable {
         /// May call `CommandContext.wait`.
         package static let blocking = Flags(rawValue: 4)
         package static let noScript = Flags(rawValue: 8)
-        /// Its time is not bounded by the bytes that it receives and reads, so it never runs on the node's event loop.
+        /// Its running time is not bounded by the bytes that it receives and reads, so it never runs on the node's
+        /// event loop.
         package static let long = Flags(rawValue: 16)
         /// May call `CommandContext.continueLater`.
         package static let incremental = Flags(rawValue: 32)

@@ -46,7 +46,7 @@ package final class CommandContext {
     /// The position that an incremental command passed to `continueLater`.
     package var resumePosition: Bytes?
 
-    /// For the audit trail, because a listener cannot see what a script calls.
+    /// For the audit trail, because a listener cannot see which commands a script calls.
     package internal(set) var scriptFlushes: Flushes = Flushes()
     package private(set) var pendingWait: Wait?
     package private(set) var continuation: Bytes?
@@ -84,7 +84,7 @@ package final class CommandContext {
         do {
             if arguments.count > Self.manyArguments { try prefetchKeys(of: command, arguments) }
             let reply = try handler(arguments, self)
-            // This pays for encoding the reply, or for passing it to a script.
+            // Charge for encoding the reply, or for passing it to a script.
             let size = reply.size
             try budget.spend(size.values * Work.value + Work.copying(size.bytes))
             return reply

@@ -27,7 +27,7 @@ package struct Glob: Hashable, Sendable {
         return isMatch
     }
 
-    /// - Parameter steps: those that were not passed to `charge` yet.
+    /// - Parameter steps: the number of steps that have not been passed to `charge` yet.
     private func matches(_ text: Bytes, steps: inout Int, charge: (Int) throws -> Void) rethrows -> Bool {
         var (position, index, stars) = (0, 0, 0)
         var lastStar: (position: Int, index: Int)?

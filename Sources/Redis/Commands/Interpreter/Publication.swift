@@ -4,16 +4,16 @@ package enum Publication: Sendable {
     /// Its channel names are built only on delivery, because one command can have hundreds of thousands of events.
     case event(String, key: Bytes, database: Int, channels: EventClasses)
 
-    /// The most memory that the publications of a group commit, or those that wait for delivery, may take. Further
-    /// events are dropped, so that they never make a command fail.
+    /// The memory limit for the publications of a group commit, and for those that await delivery. Further events are
+    /// dropped, so that they never make a command fail.
     package static let maximumBytes: Int = 64 << 20
 
-    /// Whether a channel or pattern begins like the channels of events.
+    /// Whether a channel or pattern starts with the prefix of the keyspace event channels.
     package static func namesEvents(_ name: Bytes) -> Bool { name.starts(with: "__key".utf8) }
 
     package var isEvent: Bool { if case .event = self { true } else { false } }
 
-    /// About its size in memory.
+    /// Its approximate size in memory.
     package var bytes: Int {
         switch self {
         case .message(let channel, let message): channel.count + message.count + 64

@@ -3,7 +3,8 @@
 package enum SentinelChannel {
     package static let switchMaster = Array("+switch-master".utf8)
 
-    /// The events with a sign. Sentinel's others have names that an application may already use.
+    /// The events whose names start with `+` or `-`. Sentinel's other events have names that an application may already
+    /// use.
     private static let all = Set(
         """
         +switch-master +reset-master +slave +sentinel -dup-sentinel +sdown -sdown +odown -odown +new-epoch +tilt -tilt \

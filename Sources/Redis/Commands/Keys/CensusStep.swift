@@ -4,7 +4,7 @@ import KVProtocols
 package struct KeyCount: Hashable, Sendable {
     package var keys: Int = 0
     package var expiring: Int = 0
-    /// The remaining milliseconds of the expiring keys. A sum of far expiry times exceeds an integer.
+    /// The total remaining milliseconds of the expiring keys. A sum of distant expiry times would overflow an integer.
     var totalLifetime: Double = 0
 
     package init() {}
@@ -61,7 +61,8 @@ package struct CensusStep {
         }
         var (sampled, lifetimes): (Int, [Double]) = (0, [])
         let start: Int = records.readBytes
-        // Values may be large, so those so far must show that the next part is affordable. Each part is spread evenly.
+        // Values may be large, so a larger sample is read only if the values read so far suggest that it fits the byte
+        // limit. Each sample is spread evenly over the keys.
         for step in [sampledKeys, 8, 1] {
             let part: [Key] = stride(from: 0, to: size, by: step).map { sample[$0] }
             guard (records.readBytes - start) * part.count <= sampledBytes * sampled else { break }

@@ -5,7 +5,7 @@ enum ExpiryForm {
     case unixSeconds
     case unixMilliseconds
 
-    /// - Parameter option: of SET or GETEX, in lower case.
+    /// - Parameter option: an option of SET or GETEX, in lower case.
     init?(option: String) {
         switch option {
         case "ex": self = .seconds

@@ -28,7 +28,7 @@ enum KeyWalk {
         context.continueLater(at: position)
     }
 
-    /// Ends a step that reads values before it can reach the limit on reads.
+    /// Ends a step that reads values early, so that it does not reach the read limit.
     struct ReadAllowance {
         private let records: RecordSet
         private let end: Int

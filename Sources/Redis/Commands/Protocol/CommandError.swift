@@ -45,8 +45,8 @@ package struct CommandAbort: Error, Hashable, Sendable {
 
     package init(_ error: CommandError) { self.error = error }
 
-    /// For the size of one argument or value. Redis would accept it, so a client does not expect that only this part of
-    /// its transaction fails.
+    /// An error for an oversized argument or value. Redis would accept it, so a client does not expect that only this
+    /// part of its transaction fails.
     package static func tooLarge(_ text: String) -> CommandAbort {
         CommandAbort(CommandError("\(text); nothing was changed"))
     }

@@ -117,7 +117,7 @@ extension Bytes {
         append(0x0A)
     }
 
-    /// Replaces line breaks, with which quoted user input could forge a reply.
+    /// Replaces line breaks, which would let quoted user input forge a reply.
     fileprivate mutating func appendLine(_ marker: Unicode.Scalar, _ text: Bytes) {
         append(UInt8(ascii: marker))
         for byte in text { append(byte == 0x0D || byte == 0x0A ? 0x20 : byte) }

@@ -73,8 +73,8 @@ enum ScriptCommands {
         }
     }
 
-    /// The record decides whether a script exists, because the engine's cache does not see SCRIPT FLUSH or rollbacks.
-    /// A corrupt record counts as missing, so clients replace it.
+    /// The record decides whether a script exists, because the `ScriptEngine`'s cache does not see SCRIPT FLUSH or
+    /// rollbacks. A corrupt record counts as missing, so clients replace it.
     private static func stored(_ name: Bytes, _ context: CommandContext) throws -> Script? {
         guard name.count == 40 else { return nil }
         let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }

@@ -1,8 +1,8 @@
 /// Runs the scripts of one database, one at a time.
 ///
-/// A script that exceeds the engine's limits ends with a `CommandAbort`.
+/// A script that exceeds the interpreter's limits ends with a `CommandAbort`.
 package protocol ScriptEngine: AnyObject {
-    /// The script with this digest, if the engine still has it in compiled form.
+    /// The script with this digest, if it is still cached in compiled form.
     func cached(_ digest: Bytes) -> Script?
 
     /// - Throws: `CommandError` if the script has a syntax error.

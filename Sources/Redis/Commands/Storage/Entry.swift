@@ -81,14 +81,14 @@ package struct Entry: Hashable, Sendable {
         payload = try reader.take(reader.remaining)
     }
 
-    /// The whole key in the record of a cut key.
+    /// Extracts the full key from the record of a truncated key.
     package static func key(in stored: Bytes) throws -> Bytes {
         var reader = try Envelope.open(stored)
         try reader.skip(1)
         return try reader.sized()
     }
 
-    /// - Parameter cutKey: the whole key, if its stored form is cut.
+    /// - Parameter cutKey: the full key, if its stored form is truncated.
     func stored(cutKey: Bytes?) -> RecordSet.Value {
         if type == .string, cutKey == nil, !Envelope.isPresent(in: payload) {
             return RecordSet.Value(payload, expiresAt: expiresAt)

@@ -15,7 +15,7 @@ package struct ExpiryEvents {
     }
 
     /// `nil` for an internal record, and for a key of a flushed database.
-    /// - Parameter value: the start of the record's value, which has the whole of a cut key.
+    /// - Parameter value: the start of the record's value, which contains the full key if the stored key is truncated.
     package func event(for name: Key, value: Bytes) -> Publication? {
         guard let database = spaces.firstIndex(where: name.hasPrefix),
             let key = KeyLayout.unescaped(name.bytes[spaces[database].count...]) ?? (try? Entry.key(in: value))

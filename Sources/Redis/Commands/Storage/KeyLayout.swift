@@ -33,7 +33,7 @@ package struct KeyLayout: Hashable, Sendable {
 
     package func scripts(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
 
-    /// The deduplication record of a sender, and its continuations from part 1 on.
+    /// The deduplication record of a sender. Parts 1 and higher are its continuations.
     package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
     package var deduplicationRecords: Bytes { prefix + "!d/".utf8 }
@@ -49,7 +49,7 @@ package struct KeyLayout: Hashable, Sendable {
     // MARK: Redis keys
 
     /// Appends the stored form of a Redis key to the prefix of its space.
-    /// - Returns: also whether the key was cut, in which case its value must hold the whole key.
+    /// - Returns: the stored key, and whether it was truncated, in which case its value must hold the full key.
     static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isCut: Bool) {
         var bytes = Bytes()
         bytes.reserveCapacity(space.count + min(key.count, maximumEscapedLength))
@@ -74,7 +74,8 @@ package struct KeyLayout: Hashable, Sendable {
         return (Key(unchecked: bytes[..<cut] + cutMarker + SHA256.hexadecimal(key).utf8), true)
     }
 
-    /// The Redis key for the part of a stored key after its space; `nil` if it was cut or is not escaped correctly.
+    /// The Redis key for the part of a stored key after its space; `nil` if it was truncated or is not escaped
+    /// correctly.
     package static func unescaped(_ stored: ArraySlice<UInt8>) -> Bytes? {
         guard stored.contains(UInt8(ascii: "%")) else { return Array(stored) }
         var (key, rest) = (Bytes(), stored)

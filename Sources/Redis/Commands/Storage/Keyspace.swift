@@ -33,7 +33,7 @@ package final class Keyspace {
     package var outbox: Outbox = Outbox()
     /// The scripts that were used, and would expire too soon.
     package internal(set) var scriptsToRenew: Set<Key> = []
-    /// Those of the root that was parsed last. Every access to a key parses a changed root.
+    /// The event classes of the root that was parsed last. Every access to a key parses the root if it has changed.
     private var eventClasses: EventClasses = []
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
@@ -45,7 +45,7 @@ package final class Keyspace {
 
     var budget: RequestBudget { records.budget }
 
-    /// An ID for a tree, space or script generation. It is random, because a restore would turn a counter back.
+    /// An ID for a tree, space or script generation. It is random, because a restore would roll a counter back.
     package func newID() -> UInt64 { random.next() | 1 << 63 }
 
     // MARK: Entries
@@ -135,7 +135,7 @@ package final class Keyspace {
         keys: [Bytes], reach: Bytes?
     ) {
         let space = try space(of: database)
-        // Plain ASCII is stored unchanged, even at the start of a cut key.
+        // Plain ASCII is stored unchanged, even at the start of a truncated key.
         let plain = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
         let start = after.flatMap { try? Key(validating: space + $0) }
         let page = try records.scan(prefix: space + plain, after: start, limit: limit)
@@ -143,7 +143,7 @@ package final class Keyspace {
         let allowance = records.readBytes + records.limits.readBytes / 8
         for name in page.keys {
             if let key = try key(at: name, in: space) { keys.append(key) }
-            // A cut key is read with its value, so a full page could exceed the limit on reads.
+            // A truncated key is read with its value, so a full page could exceed the limit on reads.
             if records.readBytes > allowance {
                 reach = name
                 break
@@ -268,7 +268,7 @@ package final class Keyspace {
 
     func setEventClasses(_ classes: EventClasses) throws {
         var root: Root = try root()
-        // Applications set them at each start, and a new root wakes all blocked clients.
+        // Applications set the classes at every startup, and a new root wakes all blocked clients.
         guard root.eventClasses != classes else { return }
         root.eventClasses = classes
         try save(root)

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// A stored note that the records under a prefix are garbage, now or when their collection expires. It is written in
-/// the transaction that makes them so: garbage is never inferred from a missing record, which a restore may not have
-/// reached yet.
+/// A record that marks the records under a prefix as garbage, now or when their collection expires. It is written in
+/// the transaction that makes them garbage. Garbage is never inferred from a missing record, because a restore may not
+/// have written that record yet.
 struct ReclaimTask: Hashable {
     enum Kind: UInt8 {
         case tree = 0

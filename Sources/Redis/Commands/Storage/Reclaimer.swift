@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Deletes the records that reclaim tasks name, in bounded steps. Its position only saves time: a new one finds the
-/// same garbage, except for `UnrecordedGarbage`.
+/// Deletes the records that reclaim tasks name, in bounded steps. Its position only saves time: a new `Reclaimer` finds
+/// the same garbage, except for `UnrecordedGarbage`.
 package struct Reclaimer {
     private static let stepRecords = 500
     private static let stepBytes = 2 << 20
@@ -25,7 +25,7 @@ package struct Reclaimer {
     /// Returns whether more work is due. If the writes are not committed, discard this value too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
         guard try !keyspace.isBeingRestored() else {
-            // A task may arrive before its owner, and what was garbage may be in use again.
+            // A restore may write a task before its owner, and may put former garbage back in use.
             self = Reclaimer()
             return false
         }
@@ -124,7 +124,7 @@ package struct Reclaimer {
         // A write set deletes its own parts, or writes this task again when it is aborted.
         case .writeSet: return task.id == keyspace.pendingWriteSet ? .obsolete : .garbage
         case .tree:
-            // Such a tree was given up before any head referred to it.
+            // A tree without an owner was abandoned before any head referred to it.
             if task.owner.isEmpty { return .garbage }
             guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
                 return .obsolete

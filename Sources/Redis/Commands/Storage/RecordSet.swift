@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The leader's copy of the partition. It may be stale, so nothing read from it is trusted until a transaction has
+/// The leader's replica of the partition. It may be stale, so nothing read from it is trusted until a transaction has
 /// compared it. Errors pass through the interpreter unchanged.
 package protocol RecordSource: AnyObject {
     /// The records of the first keys: at least one, and all unless they are large. Tombstones and expired records
@@ -17,7 +17,7 @@ extension RecordSource {
     package func willWork(total: Int) {}
 }
 
-/// The records that a group commit has read and written. Reads see earlier writes, and time stands still.
+/// The records that a group commit has read and written. Reads see earlier writes, and the time does not advance.
 package final class RecordSet {
     package struct Value: Hashable, Sendable {
         package var bytes: Bytes
@@ -66,7 +66,7 @@ package final class RecordSet {
     private let source: any RecordSource
     private var scans: ChargedScans = ChargedScans()
     private var indices: [Key: Int] = [:]
-    /// In order of first use, so that seeded runs repeat.
+    /// In order of first use, so that seeded runs are reproducible.
     private var keys: [Key] = []
     private var slots: [Slot] = []
     private var undo: [(index: Int, value: Value?, wasWritten: Bool)] = []
@@ -133,7 +133,8 @@ package final class RecordSet {
     }
 
     /// Compares a record that has expired but is still stored, so that the store reports its expiry before it is
-    /// overwritten. Only for a key that is about to be written, which is what limits these comparisons.
+    /// overwritten. Use it only for a key that is about to be written, so that the limit on writes also bounds these
+    /// comparisons.
     func compareIfExpired(_ key: Key) throws {
         let index: Int = try load(key)
         guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten, isVouchedFor?(key) != true
@@ -145,7 +146,8 @@ package final class RecordSet {
         baseline.compared += 1
     }
 
-    /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
+    /// Like `RecordSource.scan`, with this group commit's writes applied. Those writes may make the page exceed
+    /// `limit`.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         let page = try scans.page(prefix: prefix, after: after, limit: limit, from: source, budget: budget)
         guard usage.written > 0 else { return page }
@@ -291,7 +293,7 @@ package final class RecordSet {
         undo.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
     }
 
-    /// How often a value was put since `beginUnit`, even if that was rolled back.
+    /// The number of values put since `beginUnit`, including those that were rolled back.
     var unitStores: Int { usage.stores - baseline.stores }
 
     /// How many more records may be written before the next `beginUnit`.

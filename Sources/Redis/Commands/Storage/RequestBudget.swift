@@ -1,17 +1,17 @@
 /// The work and memory of one command, transaction or script. Both are charged before they are used, and are counted
 /// instead of measured, so that a request has the same result on every node and in every simulation.
 ///
-/// Records, pages, tree items, scans and replies are charged where they are made. A command charges only for loops and
-/// copies of its own.
+/// Records, pages, tree items, scans and replies are charged where they are created. A command charges only for its own
+/// loops and copies.
 package final class RequestBudget {
-    /// How often the source is told of the work, which keeps a charge as cheap as an addition.
+    /// The units of work between reports to the source. Reporting at intervals keeps a charge as cheap as an addition.
     private static let reportInterval = 100_000
 
     private let source: any RecordSource
     private let workLimit: Int
     private let standardMemoryLimit: Int
     private var memoryLimit: Int
-    /// Of the whole group commit.
+    /// The work of the whole group commit.
     package private(set) var work = 0
     private var workBeforeRequest = 0
     private var nextCheck = 0
@@ -36,7 +36,7 @@ package final class RequestBudget {
         if work > nextCheck { try check() }
     }
 
-    /// For work that the client did not ask for. It shortens the group commit, but cannot make the request fail.
+    /// For work that the client did not request. It shortens the group commit, but cannot make the request fail.
     func spendOutsideRequest(_ units: Int) {
         work += units
         workBeforeRequest += units
@@ -62,13 +62,13 @@ package final class RequestBudget {
     /// Charges for an element that the command collects, with its slots in two arrays or a hash table.
     func hold(element: Bytes) throws { try hold(Footprint.slots + Footprint.of(element)) }
 
-    /// Charges memory until the request ends. A negative number returns some.
+    /// Charges memory until the request ends. A negative number releases that much.
     func keep(_ bytes: Int) throws {
         keptBytes += bytes
         try hold(0)
     }
 
-    /// Returns the memory that `body` held, once it has ended.
+    /// Releases the memory that `body` held, once it has ended.
     func releasing<Result>(_ body: () throws -> Result) rethrows -> Result {
         let before = heldBytes
         defer { heldBytes = before }
@@ -88,7 +88,7 @@ package final class RequestBudget {
     }
 }
 
-/// The prices of operations. They are estimates, in units of roughly a nanosecond of optimized code.
+/// The costs of operations. They are estimates, in units of roughly a nanosecond of optimized code.
 enum Work {
     /// Visiting, comparing or skipping one element.
     static let step = 30

@@ -11,8 +11,8 @@ package struct UnrecordedGarbage {
 
     package init() {}
 
-    /// Takes back the tasks that the current request has written for trees. It deletes as many of their pages as the
-    /// request may still write, and keeps the trees that have more.
+    /// Removes the reclaim tasks that the current request has written for trees. It deletes as many of their pages as
+    /// the request may still write, and remembers the trees that have more.
     package init(replacingTasksOf keyspace: Keyspace) throws {
         let (records, layout) = (keyspace.records, keyspace.layout)
         var remainingScans = Self.maximumScans

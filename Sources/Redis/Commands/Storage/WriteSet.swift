@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Writes that are too many for one transaction. They are divided into steps, which are stored as parts under `!w/`
+/// Writes that do not fit into one transaction. They are divided into steps, which are stored as parts under `!w/`
 /// until each is applied by a transaction of its own.
 package struct WriteSet {
     package typealias Write = (key: Key, value: RecordSet.Value?)
@@ -17,7 +17,7 @@ package struct WriteSet {
         var parts: Int = 0
     }
 
-    /// Room for a part's header within a node's value limit.
+    /// The space reserved for a part's header within a node's value limit.
     private static let headerBytes: Int = 64
 
     package let id: UInt64
@@ -85,7 +85,7 @@ package struct WriteSet {
         }
     }
 
-    /// The record that has the parts of an uncommitted write set reclaimed.
+    /// The reclaim task that deletes the parts of an uncommitted write set.
     package static func reclaimTask(id: UInt64, in layout: KeyLayout) -> Write {
         let task: ReclaimTask = ReclaimTask(.writeSet, id: id)
         return (task.key(in: layout), task.stored)

@@ -21,7 +21,7 @@ struct ExtendedFloat {
     static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
         let isOrdered = (left.exponent, left.significand) >= (right.exponent, right.significand)
         let (large, small) = isOrdered ? (left, right) : (right, left)
-        // Such a number is below a quarter of the last place of the other.
+        // A number that much smaller is below a quarter of the larger one's last place.
         guard large.exponent - small.exponent <= 66 else { return large }
         var sum = BigNatural(large.significand)
         sum.shiftLeft(large.exponent - small.exponent)

@@ -15,7 +15,7 @@ enum FloatIncrement {
         return sum.decimalText
     }
 
-    /// The price of parsing a number and printing the sum, which is quadratic in its digits when written out in full.
+    /// The cost of parsing a number and printing the sum, which is quadratic in its digits when written out in full.
     static func work(for text: Bytes) -> Int {
         let maximumDigits = 10_000
         let exponent = text.suffix(maximumDigits).reversed().prefix { $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70 }

@@ -30,7 +30,7 @@ struct SparseRegisters {
         guard index == HyperLogLog.registerCount else { throw HyperLogLog.corrupt }
     }
 
-    /// The price of decoding or encoding.
+    /// The cost of decoding or encoding.
     static func work(bytes: Int) -> Int { 8 * bytes }
 
     var encoded: Bytes {

@@ -22,11 +22,12 @@ final class BlockedCommands {
         }
     }
 
-    /// Milliseconds for which a pop's outcome is pursued. Giving up could lose its element, and clients expect to wait.
+    /// How long to keep trying to learn a pop's outcome, in milliseconds. Giving up could lose its element, and clients
+    /// expect to wait.
     private static let patience: UInt64 = 30_000
 
-    /// The size of one read-only token's commands. The executor tracks each of their keys, and a write repeats all
-    /// commands that wait for it.
+    /// The limit on the total size of one read-only token's blocked commands. The executor tracks each of their keys,
+    /// and a write reruns all commands that wait for it.
     static let readOnlyBytes: Int = 4 << 20
     private static let overQuota = CommandError(
         "the blocked commands of a read-only token are limited to \(readOnlyBytes) bytes at a listener; wait for fewer streams"
@@ -42,7 +43,7 @@ final class BlockedCommands {
 
     init(_ courier: Courier, submit: @escaping (Submission) -> Void) { (self.courier, self.submit) = (courier, submit) }
 
-    /// Those that have found their keys empty.
+    /// The number of commands that have found their keys empty.
     var count: Int { all.values.count { $0.expiresAt != nil } }
 
     /// Returns an ID for `cancel`.

@@ -22,7 +22,7 @@ package enum Failure: Hashable, Sendable {
     // In the other cases they have had no effect, and never will.
     case unavailable
     case diskFull
-    /// They were not sent to another leader, because they may have caused the failure of earlier ones.
+    /// They were not sent to another leader, because they may have caused the failure of earlier leaders.
     case suspected
     /// The cluster level is too low.
     case unsupported

@@ -2,7 +2,7 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Sends messages in a listener's name.
+/// Sends messages to the executor on behalf of a listener.
 final class Courier {
     unowned let host: any ClientHost
     let settings: DatabaseClient.Settings

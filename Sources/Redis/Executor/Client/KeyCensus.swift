@@ -9,7 +9,7 @@ extension ClusterLevel {
 /// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
 ///
 /// All clients of a listener share one count, and its steps are paced by their cost. So no client can make the leader
-/// do more, however often it asks. Times are in milliseconds, and costs in listed keys.
+/// do more work, however often it sends INFO. Times are in milliseconds, and costs in listed keys.
 package final class KeyCensus {
     typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
 
@@ -18,7 +18,8 @@ package final class KeyCensus {
     private static let burst: Int = 100_000
     /// For a step's round trip and its scans of empty databases.
     private static let stepCost: Int = 1_000
-    /// A cheaper count is repeated for each INFO. A dearer one is kept for four times as long as the excess takes.
+    /// A count of up to this cost is repeated for each INFO. A more expensive one is cached for four times as long as
+    /// the excess cost takes at the steady rate.
     private static let smallCost: Int = 20_000
     private static let restFactor: Int = 4
     /// How long INFO waits for a new count.
@@ -37,7 +38,7 @@ package final class KeyCensus {
 
     init(_ courier: Courier, enqueue: @escaping Enqueue) { (self.courier, self.enqueue) = (courier, enqueue) }
 
-    /// By numbered database: the last complete count, or else the keys that the first one has found so far.
+    /// By numbered database: the last complete count, or else the keys that the first count has found so far.
     package var counts: [KeyCount] { finished ?? current?.counts ?? [] }
 
     /// Starts a count if one is due.

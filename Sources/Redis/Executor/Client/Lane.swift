@@ -10,34 +10,36 @@ final class Lane {
         let number: UInt64
         let sentAt: UInt64
         var mode: Batch.Mode
-        /// The attempts that timed out. Only these extend the timeout, for which a lost response stalls the lane.
+        /// The attempts that timed out. Only these increase the timeout, because a lost response stalls the lane for
+        /// that long.
         var timeouts: UInt64 = 0
         var isOutstanding = false
         /// Whether an attempt has ended with an unknown outcome.
         var mayBeApplied = false
     }
 
-    /// What is known about the outstanding attempt.
+    /// The state of the outstanding attempt.
     private struct Attempt {
         var id: UInt64 = 0
         var startedAt: UInt64 = 0
         var hasPinged = false
-        /// The leader has answered a ping, but not the batch.
+        /// The leader has responded to a ping, but not to the batch.
         var isStuck = false
         var hasLostLeader = false
-        /// Until when its size may explain the lack of a response.
+        /// Until this time, the batch's size may explain the lack of a response.
         var transferEnd: UInt64 = 0
     }
 
     /// In milliseconds. Most failures are reported sooner, by a closed link or a new leader.
     private static let attemptTimeout: UInt64 = 5_000
     private static let retryPause: UInt64 = 10
-    /// Each rejected attempt of a large request leaves notes in the journals, whose reserves are meant for deletes.
+    /// Each rejected attempt of a large request adds entries to the journals, whose reserved space is meant for
+    /// deletes.
     private static let fullDiskPause: UInt64 = 500
     private static let pingDelay: UInt64 = 500
     /// A read that was sent this long ago is worth cancelling at the leader.
     private static let cancelDelay: UInt64 = 100
-    /// The client that ended a batch which took this long has to let the others go first.
+    /// If a batch takes this long, the client whose request ran last has to let the other clients go first.
     private static let slowBatch: UInt64 = 250
 
     private let courier: Courier
@@ -48,7 +50,7 @@ final class Lane {
     private var flight: Flight?
     private var attempt = Attempt()
     private var lastNumber: UInt64 = 0
-    /// An abandoned batch may still be on its way. It must not take effect after a later one.
+    /// An abandoned batch may still be in flight. It must not take effect after a later one.
     private var hasAbandonedBatch = false
     private var pausedUntil: UInt64 = 0
     private var checkedAt: UInt64 = 0
@@ -181,12 +183,12 @@ final class Lane {
         }
     }
 
-    /// A suspected write stays in its batch as a blank. The resent batch then returns its response if it was applied,
-    /// and otherwise ensures that it never will be.
+    /// A suspected write stays in its batch as an empty placeholder. The resent batch then returns the write's response
+    /// if it was applied, and otherwise ensures that it never will be.
     private func suspect(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            // From this level on, the next leader limits its memory.
+            // From this cluster level on, the next leader limits the memory of the resent request.
             let isBulk: Bool = courier.host.level >= ClusterLevel.cautiousResends && submission.isBulk
             submission.noteLostLeader(wasStuck: attempt.isStuck && !isBulk, wasCommitting: wasCommitting)
             if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }

@@ -1,10 +1,10 @@
 import KVOperations
 import KVProtocols
 
-/// Asks the executor whether it is making progress with long work, so that its clients can wait beyond their timeout.
+/// Probes whether the executor is making progress with long work, so that its clients can wait beyond their timeout.
 /// Times are in milliseconds.
 final class LeaderProgress {
-    /// How long a request waits beyond its timeout, at most. The largest ones take minutes on the file backend.
+    /// The longest that a request waits beyond its timeout. The largest requests take minutes on the file backend.
     private static let longestExtension: UInt64 = 1_800_000
 
     /// When the executor last reported that it was committing a write set.
@@ -35,7 +35,7 @@ final class LeaderProgress {
             guard case .response(let bytes) = reply, let activity = bytes.first.flatMap(Activity.init),
                 activity != .ordinary
             else { return }
-            // Twice the timeout leaves a whole one for the reply, or for a failover.
+            // Twice the timeout leaves one full timeout for the reply, or for a failover.
             extendedUntil = now + 2 * timeout
             if activity == .committing { committingAt = now }
         }

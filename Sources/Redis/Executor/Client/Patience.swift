@@ -1,10 +1,11 @@
 import KVOperations
 
-/// Decides how long a lane's submissions wait, from the replies that the lane has had. Times are in milliseconds.
+/// Decides how long a lane's submissions wait, based on the replies that the lane has received. Times are in
+/// milliseconds.
 struct Patience {
     private let timeout: UInt64
     private let isForWrites: Bool
-    /// Since when no attempt has been answered; `nil` if the last one was.
+    /// When attempts started to end without a response; `nil` if the last attempt got one.
     private var failingSince: UInt64?
     /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
     /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
@@ -21,7 +22,7 @@ struct Patience {
         if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? now }
     }
 
-    /// The deadline of a submission in the queue. Reads keep waiting for their turn at a leader that works.
+    /// The deadline of a submission in the queue. Reads keep waiting for their turn as long as the leader responds.
     func deadline(of submission: Submission, now: UInt64) -> UInt64 {
         !isForWrites && now < (failingSince ?? now) + timeout ? submission.finalDeadline : submission.deadline
     }

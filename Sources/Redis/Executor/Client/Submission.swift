@@ -1,7 +1,7 @@
 import KVProtocols
 import KVRedisCommands
 
-/// Who has sent a submission. A lane lets different clients take turns.
+/// The client that has sent a submission. A lane lets different clients take turns.
 package struct ClientIdentity: Hashable, Sendable {
     let token: String
     let connection: Int
@@ -10,7 +10,7 @@ package struct ClientIdentity: Hashable, Sendable {
 }
 
 extension ClusterLevel {
-    /// The first level at which a batch names the requests under which a leader has failed.
+    /// The first level at which a batch marks the requests that were in flight when a leader failed.
     static let cautiousResends: Int = 9
 }
 
@@ -28,7 +28,7 @@ final class Submission {
 
     private(set) var requests: [Request]
     let client: ClientIdentity
-    /// When it fails if it is known to have had no effect, and when it fails in any case.
+    /// The submission fails at `deadline` if it is known to have had no effect, and at `finalDeadline` in any case.
     let deadline: UInt64
     let finalDeadline: UInt64
     /// Whether it has been part of a batch, so that it may have taken effect.
@@ -77,17 +77,17 @@ final class Submission {
 
     func finish(_ result: Completion) { completion.take()?(result) }
 
-    /// A queue may keep it for a while, so it releases the requests that no batch needs.
+    /// A queue may keep a cancelled submission for a while, so this releases its requests unless a batch needs them.
     func cancel() {
         completion = nil
         if !isSent { requests = [] }
     }
 
-    /// Notes that a leader vanished while it had this submission.
+    /// Records that a leader vanished while it had this submission.
     /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary
     ///   failure comes without this warning.
-    /// - Parameter wasCommitting: whether it was busy with a write set. That explains the wait, and shows that no
-    ///   command was running, so it excuses the submission once.
+    /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that
+    ///   no command was running, so the first such failure does not count against the submission.
     func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {
         if wasCommitting, !exchange(&isExcused, with: true) { return }
         lostLeaders += 1

@@ -2,8 +2,8 @@
 struct SubmissionQueue {
     private static let batchRequests = 1_000
     private static let batchBytes = 1 << 20
-    /// Clients that were just answered usually send again, and the syncs of a small group commit cost more than its
-    /// commands. So after a batch of this size, the next one waits briefly for them.
+    /// Clients that have just received a reply usually send again, and the syncs of a small group commit cost more than
+    /// its commands. So after a batch of this size, the next one waits briefly for them.
     private static let gatheringLoad = 8...128
     private static let gatheringMilliseconds: UInt64 = 2
 
@@ -18,7 +18,7 @@ struct SubmissionQueue {
 
     mutating func append(_ submission: Submission) { submissions.append(submission) }
 
-    /// Returns submissions that did not run to the front.
+    /// Puts submissions that did not run back at the front of the queue.
     mutating func restore(_ unanswered: [Submission]) { submissions.insert(contentsOf: unanswered, at: 0) }
 
     /// Also drops those that were cancelled.
@@ -36,7 +36,7 @@ struct SubmissionQueue {
         gathering = ((submissions.count + count) * 7 / 8, now + Self.gatheringMilliseconds)
     }
 
-    /// Makes the client let the others go first.
+    /// Makes the client wait behind the other clients.
     mutating func noteHeavy(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
 
     mutating func takeBatch() -> [Submission] {
@@ -53,15 +53,16 @@ struct SubmissionQueue {
         return batch
     }
 
-    /// Moves the heavy client's token, or else its connection, behind the others.
-    /// Returns how many submissions the next batch may have.
+    /// Moves the submissions of the heavy client's token to the end of the queue, or only those of its connection if no
+    /// other token is waiting. Returns how many submissions the next batch may have.
     private mutating func takeTurns() -> Int {
         guard let (heavy, wasSlow) = heavyClient.take() else { return submissions.count }
         let hasOtherToken = submissions.contains { $0.client.token != heavy.token }
         let isHeavy: (Submission) -> Bool = { hasOtherToken ? $0.client.token == heavy.token : $0.client == heavy }
         let others = submissions.filter { !isHeavy($0) }
         submissions = others + submissions.filter(isHeavy)
-        // Replies leave together, so the others would still wait if the slow client were in their batch.
+        // A batch's replies are sent together, so the other clients would still wait if the slow client were in their
+        // batch.
         return wasSlow && !others.isEmpty ? others.count : submissions.count
     }
 }

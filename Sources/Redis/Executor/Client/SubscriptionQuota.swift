@@ -1,7 +1,7 @@
 package import KVRedisCommands
 
-/// Limits the subscriptions that some of a listener's clients hold together. Each read-only token has its own quota, so
-/// it cannot use up that of others.
+/// Limits the total subscriptions of a group of a listener's clients. Each read-only token has its own quota, so it
+/// cannot use up the quota of other clients.
 package final class SubscriptionQuota {
     package struct Limits: Sendable {
         package var topics = 100_000
@@ -61,7 +61,7 @@ package final class SubscriptionQuota {
 }
 
 extension Topic {
-    /// About its size in memory, with its entries in a listener's tables.
+    /// Its approximate size in memory, including its entries in a listener's tables.
     package var bytes: Int { name.count + 128 }
 }
 

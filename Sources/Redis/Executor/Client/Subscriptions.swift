@@ -4,7 +4,8 @@ package import KVRedisCommands
 package protocol Subscriber: AnyObject {
     /// - Parameter pattern: the pattern that matched, if the subscription is to one.
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?)
-    /// It may have missed keyspace events. It must end all its subscriptions, so that its client notices.
+    /// Called if the subscriber may have missed keyspace events. It must end all its subscriptions, so that its client
+    /// notices.
     func disconnectAfterLostEvents()
 }
 

@@ -20,16 +20,16 @@ struct PendingBatch {
     private var fullRejections = 0
 
     var isRead: Bool { batch.mode == .reads }
-    /// Whether its requests that add data get an error, so that a full disk can accept the others.
+    /// Whether its requests that add data get an error, so that a full disk can accept its other requests.
     var isForFullDisk: Bool { batch.mode == .deletes || batch.mode.needsRecord && fullRejections > 0 }
     /// Whether its pops and trims get that error too.
     var onlyDeletes: Bool { batch.mode == .deletes && fullRejections > 0 }
 
     init(sender: UInt64, batch: Batch, reply: Reply) { (self.sender, self.batch, self.reply) = (sender, batch, reply) }
 
-    /// Returns whether to run it again with fewer writes. A resent batch must leave its deduplication record, without
-    /// which its listener could only wait, and with it the deletes behind it.
-    /// - Parameter hasRemovals: of the rejected group commit.
+    /// Returns whether to run the batch again with fewer writes. A resent batch must write its deduplication record.
+    /// Otherwise its listener could only wait, and so would the deletes queued behind the batch.
+    /// - Parameter hasRemovals: whether the rejected group commit had removals.
     mutating func noteFullDisk(hasRemovals: Bool) -> Bool {
         fullRejections += 1
         return batch.mode == .deletes ? hasRemovals : batch.mode.needsRecord && fullRejections == 1
@@ -64,8 +64,8 @@ struct BatchQueue {
         batches.append(pending)
     }
 
-    /// Returns batches that have to run again.
-    /// - Parameter afterConflict: puts them last, so that they delay the others less.
+    /// Requeues batches that have to run again.
+    /// - Parameter afterConflict: puts them last, so that they delay other batches less.
     mutating func restore(_ again: [PendingBatch], afterConflict: Bool = false) {
         let end = batches.count
         for pending in again.reversed() {
@@ -82,8 +82,8 @@ struct BatchQueue {
 
     mutating func removeAll() -> [PendingBatch] { exchange(&batches, with: []) }
 
-    /// A write that has waited for a slow read has others waiting behind it at its listener. They would time out behind
-    /// a second one.
+    /// If a write has waited for a slow read, more writes are queued behind it at its listener. A second slow read
+    /// would make them time out.
     mutating func noteReads(took duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReads, batches.contains(where: { !$0.isRead }) else { return }
         readsRestUntil = now + min(duration / 2, Self.longestRest)

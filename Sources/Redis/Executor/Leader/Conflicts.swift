@@ -13,7 +13,7 @@ struct Conflicts {
     private static let slowMilliseconds: UInt64 = 500
 
     private(set) var count = 0
-    /// How many of the batch's requests may run. The listener sends the others again.
+    /// How many of the batch's requests may run. The listener resends the rest.
     private(set) var requestLimit = Int.max
     private var singleAttempts = 0
     private var singleMilliseconds: UInt64 = 0
@@ -24,7 +24,7 @@ struct Conflicts {
         singleAttempts >= (singleMilliseconds >= Self.slowMilliseconds ? Self.slowAttempts : Self.maximumAttempts)
     }
 
-    /// The conflicts continue without any request, so the batch cannot be answered.
+    /// Whether the conflicts continue even though no request runs, so that the batch cannot complete.
     var isHopeless: Bool { conflictsWhileRejecting > 1 }
 
     /// - Parameters: how many requests of the batch ran, and for how long.

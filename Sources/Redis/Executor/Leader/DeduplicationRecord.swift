@@ -2,10 +2,10 @@ import KVProtocols
 import KVRedisCommands
 
 /// The number and the responses of a sender's last batch that wrote. It is committed with the batch's writes, so the
-/// next leader can answer a repeated batch without running it again.
+/// next leader can respond to a repeated batch without running it again.
 struct DeduplicationRecord {
     private static let lifetimeMilliseconds: UInt64 = 24 * 3_600_000
-    /// Room for the header within the node's value limit.
+    /// The space reserved for the header within the node's value limit.
     private static let headerBytes = 64
 
     private let keyspace: Keyspace

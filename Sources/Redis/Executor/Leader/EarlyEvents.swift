@@ -1,8 +1,9 @@
 import KVRedisCommands
 
-/// The keyspace events from the start of an executor, for listeners that arrive from the previous leader.
+/// The keyspace events since an executor started, for listeners that arrive from the previous leader.
 struct EarlyEvents {
-    /// They are kept for this many milliseconds, and up to this size. A listener that is later loses its subscribers.
+    /// The events are kept for this many milliseconds, and up to this size. A listener that arrives later loses its
+    /// subscribers.
     private static let lifetime: UInt64 = 3_000
     private static let maximumBytes = 8 << 20
 
@@ -24,7 +25,7 @@ struct EarlyEvents {
 }
 
 extension Event {
-    /// Including the notice of a gap in them.
+    /// Whether it is a keyspace event, or the notice of a gap in keyspace events.
     var isKeyspaceEvent: Bool {
         if case .message(let channel, _) = self { Publication.namesEvents(channel) } else { self == .gap }
     }

@@ -9,7 +9,8 @@ final class Executor {
     private static let tickInterval: UInt64 = 20
     /// A database that has had no write for this many milliseconds lets read-only tokens run without a time limit.
     private static let writeMemory: UInt64 = 60_000
-    /// How many milliseconds listeners may take to arrive. Their events continue only from one leader to the next.
+    /// How many milliseconds listeners may take to arrive. Their events can continue only from one leader to its direct
+    /// successor.
     private static let arrivalTime: UInt64 = 200
     /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's limit.
     private static let workerPatience: UInt64 = 90_000
@@ -30,11 +31,11 @@ final class Executor {
     }
     /// Whether `writeSets` is committing `running`.
     private var isDivided: Bool = false
-    /// What a probe is told, and until when.
+    /// The activity to report to a probe, and until when.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var polls: OpenPolls = OpenPolls()
     private var needsWorker = false
-    /// The lines that an interrupted group commit has changed. Waking their clients could repeat the interruption
+    /// The wait queues that an interrupted group commit has changed. Waking their clients could repeat the interruption
     /// forever, so the next group commit checks their keys.
     private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
@@ -241,15 +242,16 @@ final class Executor {
             if ran.allSatisfy(\.isRead) { queue.noteReads(took: group.milliseconds, now: host.now) }
         }
         if case .transacted(true, _) = outcome {
-            // Reads are answered after the writes of the same group commit are durable, and ordered before them.
+            // Replies to reads are sent after the writes of the same group commit are durable, but the reads are
+            // ordered before those writes.
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
             notifier.collectExpirations(from: host)
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
             return wake(after: group)
         }
-        // The waiters that this attempt took out of line may not come back. A full disk would reject each attempt
-        // of one that has blocked again, so waking that one would never end.
+        // The waiters that this attempt removed from their queues may not come back. A full disk would reject every
+        // attempt of a waiter that has blocked again, so waking that waiter would loop forever.
         wake((outcome == .refused(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
         for (var pending, requests) in zip(ran, group.requestCounts) {
             switch outcome {
@@ -267,7 +269,8 @@ final class Executor {
         if case .unknown = outcome {
             replica.noteUnknownOutcome()
             if isWrite { notifier.noteUnknownOutcome() }
-            // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
+            // If the transaction takes effect, its batches get their responses from their deduplication records, which
+            // wakes no waiter.
             wake(after: group)
         }
     }

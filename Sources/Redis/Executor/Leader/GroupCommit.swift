@@ -2,8 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Runs batches one after another on the leader's replica, and turns them into one transaction. That compares every
-/// record that was read, so no result is valid until it has succeeded.
+/// Runs batches one after another on the leader's replica, and turns them into one transaction. The transaction
+/// compares every record that was read, so no result is valid until it has succeeded.
 final class GroupCommit {
     /// No further request starts beyond these sizes, which keeps latency and failover time low.
     private static let targetRecords = 1_000
@@ -15,9 +15,9 @@ final class GroupCommit {
     let keyspace: Keyspace
     let source: WatchedSource
     var limitsReadOnlyTokens = false
-    /// Set in place of a transaction if one is not enough.
+    /// Set in place of a transaction if a single transaction is not enough.
     var largeCommit: LargeCommit?
-    /// The replies to the first batches. The others have not started.
+    /// The replies to the first batches. The remaining batches have not started.
     private(set) var replies: [ApplicationReply] = []
     /// How many requests of each of these batches ran.
     private(set) var requestCounts: [Int] = []
@@ -53,7 +53,7 @@ final class GroupCommit {
     var changedTargets: [WaitList.Target] { runner.targets }
     var vacatedTargets: [WaitList.Target] { runner.vacatedTargets }
 
-    /// Takes over the lines that an interrupted group commit has changed.
+    /// Takes over the wait queues that an interrupted group commit has changed.
     func inherit(_ targets: [WaitList.Target]) { (runner.targets, runner.vacatedTargets) = (targets, targets) }
 
     /// Loads the records that the commands name, to save the worker thread a round trip for each.
@@ -85,7 +85,7 @@ final class GroupCommit {
             do {
                 replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
             } catch is MalformedBytes {
-                // Without its deduplication record, the outcome of an earlier attempt cannot be found out.
+                // Without its deduplication record, the outcome of an earlier attempt cannot be determined.
                 replies.append(.unknown)
             }
         }

@@ -1,8 +1,8 @@
 import KVOperations
 import KVProtocols
 
-/// Runs an executor's jobs, one at a time: work on the worker thread, a transaction, or one after the other. No
-/// completion is called after `stop`.
+/// Runs an executor's jobs, one at a time. A job is work on the worker thread, a transaction, or work followed by a
+/// transaction. No completion is called after `stop`.
 final class JobRunner {
     enum State {
         case idle

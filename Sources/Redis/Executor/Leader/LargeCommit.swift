@@ -3,7 +3,7 @@ import KVProtocols
 import KVRedisCommands
 
 /// Commits a group commit in several transactions. It marks the root, compares the reads, stages the writes, and then
-/// commits them with the deduplication records. One that only reads needs nothing but the comparisons.
+/// commits them with the deduplication records. A group commit that only reads needs only the comparisons.
 final class LargeCommit {
     enum Result {
         /// With the marker and its version, unless there is nothing to apply.
@@ -101,7 +101,7 @@ final class LargeCommit {
             return .failed(outcome)
         default:
             if phase == .committing { return .failed(outcome) }
-            // Only the last transaction gives the commands an effect. Those between are idempotent.
+            // Only the last transaction makes the commands take effect. The intermediate ones are idempotent.
             return phase != .marking && mayRetry ? nil : .failed(.refused(.timeout))
         }
     }

@@ -27,7 +27,7 @@ package struct LargeCommitLimits: Hashable, Sendable {
         return raised
     }
 
-    /// - Parameter limits: those of a single transaction.
+    /// - Parameter limits: the limits of a single transaction.
     func divides(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
         records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes
             || records.namedRecords > undividedRecords

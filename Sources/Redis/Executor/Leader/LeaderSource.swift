@@ -15,7 +15,8 @@ final class LeaderSource: RecordSource {
     }
 
     enum Scans {
-        /// A scan judges expiry at the same time as the job's reads. It could otherwise omit a key that the job renews.
+        /// A scan checks expiry against the same time as the job's reads. It could otherwise omit a key that the job
+        /// renews.
         case allowed(wall: UInt64)
         case deferred, rejected
     }

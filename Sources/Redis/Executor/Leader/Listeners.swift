@@ -4,7 +4,7 @@ import KVRedisCommands
 
 /// The executor's sessions with the listeners: their subscriptions, and the events that they poll for.
 final class Listeners {
-    /// The place of a request among all those of its lane.
+    /// The position of a request among all requests of its lane.
     typealias Position = (batch: UInt64, index: Int)
 
     private final class Session {
@@ -17,13 +17,14 @@ final class Listeners {
         var patternBytes = 0
         /// The last request that changed the topics.
         var lastReport: Position = (0, 0)
-        /// Unacknowledged events, and the number of those before them.
+        /// Unacknowledged events, and the number of events before them.
         var events: [Event] = []
         var acknowledged: UInt64 = 0
         var eventBytes = 0
         var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
         var answeredAt: UInt64?
-        /// The leadership after which the open poll asks to resume, and the one after which the session has resumed.
+        /// The leadership after which the open poll requests to resume, and the one after which the session has
+        /// resumed.
         var requestedEnd: LeadershipEnd?
         var resumedEnd: LeadershipEnd?
         /// Set from a resumption until the listener has reported its subscriptions.
@@ -37,7 +38,7 @@ final class Listeners {
     /// In milliseconds: how long a poll is held, and after how long a silent listener is forgotten.
     static let pollMilliseconds: UInt64 = 500
     private static let silenceMilliseconds: UInt64 = 3_000
-    /// A listener that works polls again within this time.
+    /// A healthy listener polls again within this time.
     private static let roundTripMilliseconds: UInt64 = 150
     /// A listener that is further behind loses its session, and with it these events.
     private static let maximumEventBytes = 32 << 20
@@ -127,7 +128,7 @@ final class Listeners {
         }
     }
 
-    /// Tells the listeners that keyspace events are missing.
+    /// Notifies the listeners that keyspace events are missing.
     func reportGap() {
         early.add(.gap)
         for session in sessions where session.isSubscribed { add(.gap, to: session) }
@@ -161,7 +162,7 @@ final class Listeners {
         session.poll = (now + Self.pollMilliseconds, reply)
     }
 
-    /// Answers the polls that have events or are due.
+    /// Responds to the polls that have events or are due.
     func answerPolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }

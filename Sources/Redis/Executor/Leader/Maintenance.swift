@@ -42,7 +42,7 @@ final class Maintenance {
         if isWrite, keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
     }
 
-    /// Call after changes that may have brought any tasks.
+    /// Call after changes that may have added arbitrary reclaim tasks.
     func restart() { reclaiming = ReclaimSchedule() }
 
     private func checkForRestore(_ onRestore: @escaping (Bytes?) -> Void) {

@@ -49,7 +49,7 @@ final class Notifier {
         note(host.takeExpirations(tagged: layout.prefix))
     }
 
-    /// Call if a group commit may have taken effect. Its batches are then answered without running again.
+    /// Call if a group commit may have taken effect. Its batches then get their responses without running again.
     func noteUnknownOutcome() { hasGap = true }
 
     /// Call if keys may have expired without the store noticing.
@@ -101,7 +101,8 @@ final class Notifier {
         }
         if exchange(&hasGap, with: false) { listeners.reportGap() }
         guard !backlog.isEmpty else { return }
-        // In the end a slow listener loses its session, instead of all listeners their events.
+        // Delivery resumes if the backlog grows too large. A slow listener then loses its session, instead of all
+        // listeners losing their events.
         let isPaused: Bool = listeners.isCongested && backlogBytes < Publication.maximumBytes / 2
         var allowance: Int = isPaused ? 0 : Self.sliceBytes
         var messages: [(channel: Bytes, message: Bytes)] = []

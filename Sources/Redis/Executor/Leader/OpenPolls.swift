@@ -1,7 +1,7 @@
 import KVOperations
 
-/// Rejects the polls that cannot be answered in time, because the worker thread owns the sessions. A listener whose
-/// poll timed out would take the leader for lost, and tell its Sentinel clients so.
+/// Rejects the polls that cannot be served in time because the worker thread owns the sessions. A listener whose poll
+/// timed out would consider the leader down, and report that to its Sentinel clients.
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64
@@ -14,7 +14,7 @@ struct OpenPolls {
         }
     }
 
-    /// The latest of each sender, oldest first.
+    /// The latest poll of each sender, oldest first.
     private var polls: [Poll] = []
 
     /// Returns a replacement for `reply`, which does nothing after a rejection.

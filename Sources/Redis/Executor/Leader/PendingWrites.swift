@@ -2,7 +2,7 @@ import KVProtocols
 import KVRedisCommands
 
 /// The committed writes that a full disk has no space for, by key. Commands read them from memory through a
-/// `PendingView`, so reads continue, and deletes can make space.
+/// `PendingView`, so reads continue, and deletes can free space.
 final class PendingWrites {
     struct Write {
         let key: Key

@@ -3,13 +3,15 @@ import KVRedisCommands
 
 /// Paces the reclaimer, whose steps delay clients. Times are in milliseconds.
 struct ReclaimSchedule {
-    /// Even an empty scan sorts the partition's unflushed writes. It finds only the tasks that a restore has written.
+    /// The interval between idle scans. Even an empty scan sorts the partition's unflushed writes, and an idle scan
+    /// finds only the tasks that a restore has written.
     private static let idleInterval: UInt64 = 60_000
     /// After a failure, and between the checks of tasks that become due one after another.
     private static let retryPause: UInt64 = 1_000
-    /// With the size of a step, this stays below the rate at which tombstones are purged.
+    /// Together with the size of a step, this keeps deletes below the rate at which tombstones are purged.
     private static let shortestPause: UInt64 = 50
-    /// After a full disk has rejected a step, this many only delete before the next one tries to write tasks again.
+    /// After a full disk has rejected a step, this many steps only delete, before the next one tries to write tasks
+    /// again.
     private static let stepsOnFullDisk = 20
 
     private var reclaimer = Reclaimer()

@@ -9,7 +9,7 @@ extension ClusterLevel {
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// Divides the memory budget of a request under which a leader has failed, perhaps for lack of memory.
+    /// Divides the memory budget of a request that was in flight when a leader failed, perhaps for lack of memory.
     private static let cautionFactor: Int = 8
     /// Such a request also gets this multiple of its own size, which covers a record for each key that it names.
     private static let argumentFactor: Int = 6
@@ -19,9 +19,9 @@ struct RequestRunner {
     let environment: Environment
     /// Monotonic milliseconds.
     let now: UInt64
-    /// The keys whose line of waiters has changed.
+    /// The keys whose wait queue has changed.
     var targets: [WaitList.Target] = []
-    /// The keys whose line a waiter has left.
+    /// The keys whose wait queue a waiter has left.
     var vacatedTargets: [WaitList.Target] = []
     /// The index of the next request in its batch.
     var index = 0
@@ -34,7 +34,7 @@ struct RequestRunner {
         (self.keyspace, self.environment, self.now) = (keyspace, environment, now)
     }
 
-    /// - Returns: also whether running the request again would have another effect.
+    /// - Returns: the response, and whether running the request again would have another effect.
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginUnit()
@@ -68,7 +68,7 @@ struct RequestRunner {
         } catch let error as CommandError {
             failure = error
         } catch is MalformedBytes {
-            // Escaping would commit a part of the batch without its deduplication record.
+            // Letting this error escape would commit a part of the batch without its deduplication record.
             failure = CommandError("a stored record is corrupt; delete the key or restore it from a backup")
         }
         records.rollBackUnit()
@@ -141,7 +141,7 @@ struct RequestRunner {
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
     }
 
-    /// On the worker thread, each read of its own is a round trip to the event loop.
+    /// On the worker thread, each separate read is a round trip to the event loop.
     private func prefetch(_ steps: ArraySlice<Request.Step>, in database: Int) throws {
         var keys: [Key] = []
         for case .call(let call) in steps {

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Notices that a restore has changed the root. It writes over HTTP, so no command would wake the blocked clients or
-/// tell the reclaimer about the new tasks. Times are in milliseconds.
+/// Notices that a restore has changed the root. A restore writes over HTTP, so no command would wake the blocked
+/// clients or notify the reclaimer of the new tasks. Times are in milliseconds.
 struct RestoreWatch {
     private static let interval: UInt64 = 1_000
 

@@ -3,7 +3,7 @@ import KVRedisCommands
 
 /// The scripts that commands have used, and whose records must get a later expiry. Times are in milliseconds.
 struct ScriptRenewals {
-    /// Any further script has to be used again.
+    /// A script beyond this limit is renewed only if it is used again.
     private static let maximumScripts = 25_000
     /// A step delays clients, so it ends at one of these sizes.
     private static let stepScripts = 100
@@ -21,7 +21,7 @@ struct ScriptRenewals {
         for key in used where keys.count < Self.maximumScripts { keys.insert(key) }
     }
 
-    /// Writes the next renewals, and returns the scripts that need no more once they are committed.
+    /// Writes the next renewals, and returns the scripts that need no further renewal once the writes are committed.
     func step(in keyspace: Keyspace) throws -> [Key] {
         // The restore decides which scripts exist.
         guard try !keyspace.isBeingRestored() else { return Array(keys) }

@@ -1,8 +1,8 @@
 import KVOperations
 import KVRedisCommands
 
-/// Collects the parts of a message that is too long to be sent at once. There is one at a time, which bounds the memory
-/// for them.
+/// Collects the parts of a message that is too long to be sent in one piece. Only one upload is in progress at a time,
+/// which bounds the memory for parts.
 struct Upload {
     enum Progress {
         case incomplete
@@ -21,7 +21,7 @@ struct Upload {
 
     mutating func add(_ part: MessagePart, from sender: UInt64, now: UInt64) -> Progress {
         if part.index == 0 {
-            // A lane has given up its previous upload when it starts another. Reads must not keep writes out.
+            // A lane has abandoned its previous upload when it starts another. Reads must not block writes.
             if let source, source.isRead == part.isRead ? source.sender != sender : part.isRead {
                 return .rejected(.overloaded)
             }

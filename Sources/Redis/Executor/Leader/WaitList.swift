@@ -1,7 +1,7 @@
 import KVRedisCommands
 
-/// The blocked clients of a database, in order of arrival. It only decides who tries next: a woken client sends an
-/// ordinary pop, so losing this state cannot lose or duplicate an element.
+/// The blocked clients of a database, in order of arrival. It only decides which client tries next: a woken client
+/// sends an ordinary pop, so losing this state cannot lose or duplicate an element.
 struct WaitList {
     struct ID: Hashable, Comparable {
         let sender: UInt64
@@ -14,7 +14,7 @@ struct WaitList {
         let database: Int
         let key: Bytes
         let type: ValueType
-        /// Each consumer group of a stream has its own line.
+        /// Each consumer group of a stream has its own wait queue.
         var group: Bytes?
 
         /// Whether its waiters compete for elements. Those of XREAD do not.
@@ -35,29 +35,30 @@ struct WaitList {
         var targets: [Target]
         let charge: WaitQuota.Charge
         var wokenAt: UInt64?
-        /// It is still in some lines, because leaving all of them takes several turns.
+        /// A cancelled waiter is still in some wait queues, because leaving all of them takes several turns.
         var isCancelled: Bool = false
     }
 
     private struct Place {
         let ticket: UInt64
         let id: ID
-        /// Whether an element of this line's key is meant for this waiter, which has therefore been woken.
+        /// Whether an element of this queue's key is meant for this waiter, which has therefore been woken.
         var isClaim: Bool = false
     }
 
-    /// A woken client that has not tried within this many milliseconds stops holding up the others. It keeps its
+    /// A woken client that has not tried within this many milliseconds stops holding up other waiters. It keeps its
     /// ticket.
     private static let claimMilliseconds: UInt64 = 1_000
-    /// Cancelled waiters with many keys leave this many lines in each interval, so that the event loop stays free.
+    /// Cancelled waiters with many keys leave this many wait queues in each interval, so that the event loop stays
+    /// free.
     private static let removals: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
-    /// Each sorted by ticket.
+    /// The wait queue of each target, sorted by ticket.
     private var lines: [Target: [Place]] = [:]
-    /// The lines of each stream's consumer groups.
+    /// The wait queues of each stream's consumer groups.
     private var groupLines: [Target: Set<Target>] = [:]
-    /// When the key of such a line expires, in milliseconds since 1970.
+    /// When the key of such a queue expires, in milliseconds since 1970.
     private var expiries: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
     private var quota: WaitQuota = WaitQuota()
@@ -78,7 +79,7 @@ struct WaitList {
         return ticket.map { Self.position(of: $0, in: line) } ?? line.count
     }
 
-    /// The lines that a write to the key affects, in a repeatable order.
+    /// The wait queues that a write to the key affects, in a deterministic order.
     func affected(by written: Target) -> [Target] {
         guard written.type == .stream, let groups = groupLines[written] else { return [written] }
         return [written] + sorted(groups)

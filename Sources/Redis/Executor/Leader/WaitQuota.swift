@@ -1,6 +1,7 @@
 import KVRedisCommands
 
-/// Bounds the memory of a `WaitList`. Read-only tokens have their own share, so that they cannot use up that of others.
+/// Bounds the memory of a `WaitList`. Read-only tokens have their own share, so that they cannot use up the share of
+/// other clients.
 struct WaitQuota {
     struct Charge {
         fileprivate let bytes: Int
@@ -11,7 +12,7 @@ struct WaitQuota {
     }
 
     private static let exemptBytes: Int = 4 << 10
-    /// The memory of a key's place in its line, without the key itself.
+    /// The memory of an entry in a key's wait queue, without the key itself.
     private static let bytesPerTarget: Int = 192
 
     private var used: [Bool: Int] = [:]

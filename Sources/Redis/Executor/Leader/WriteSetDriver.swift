@@ -11,7 +11,7 @@ final class WriteSetDriver {
         case committing(LargeCommit)
         /// The root has to be read.
         case unsure
-        /// A transaction has to show whether a part is really damaged, or only this replica's copy.
+        /// A transaction has to show whether a part is really corrupt, or only this replica's copy of it.
         case doubting(root: Version)
         /// The next transaction applies a step, or aborts a write set that is not committed.
         case applying(WriteSetMarker, Version)
@@ -76,7 +76,7 @@ final class WriteSetDriver {
         }
     }
 
-    /// A slow backend can take longer than `patience` to make room for the next transaction.
+    /// A slow backend can take longer than `patience` to free capacity for the next transaction.
     func noteFlush(now: UInt64) { progressedAt = now }
 
     /// - Parameter result: `nil` if there was no transaction.
@@ -156,7 +156,8 @@ final class WriteSetDriver {
         return Transaction(tests: tests, writes: [rest.write(in: layout)] + applied + parts)
     }
 
-    /// A full disk accepts a step whose values have all been deleted since, and gains the space of its parts.
+    /// A full disk accepts a step whose values have all been deleted since, and applying it frees the space of its
+    /// parts.
     private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
         guard pending != nil else { return marker.steps.first }
         let needsNoSpace: (WriteSet.Write) -> Bool = { write in
@@ -170,7 +171,7 @@ final class WriteSetDriver {
         let hasStalled: Bool = pending != nil
         return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
             guard marker.isPending(write: index, of: step) else { return nil }
-            // No command deletes an expired value, so it would keep its step on a full disk.
+            // No command deletes an expired value, so a full disk would keep rejecting its step.
             return hasStalled && write.value?.isLive(at: wall) == false ? (write.key, nil) : write
         }
     }

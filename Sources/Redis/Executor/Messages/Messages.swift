@@ -5,13 +5,15 @@ import KVRedisCommands
 struct Batch: Sendable {
     enum Mode: UInt8 {
         case reads = 0
-        /// Leaves a deduplication record if it writes.
+        /// Writes a deduplication record if it writes data.
         case writes = 1
-        /// A further attempt. It leaves one in any case, so that an earlier attempt cannot take effect afterwards.
+        /// A further attempt. It always writes a deduplication record, so that an earlier attempt cannot take effect
+        /// afterwards.
         case repeated = 2
         /// For a full disk, which has no space for a deduplication record. It only removes data, and is never resent.
         case deletes = 3
-        /// The first attempt after an abandoned batch. It also leaves one in any case, but never depends on one.
+        /// The first attempt after an abandoned batch. It also always writes a deduplication record, but never depends
+        /// on one.
         case fencing = 4
 
         var needsRecord: Bool { self == .repeated || self == .fencing }
@@ -34,8 +36,8 @@ struct Poll: Sendable {
     var received: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
-    /// Asks for all keyspace events after this leadership, whose last reply named it. The listener repeats it until it
-    /// has reported its subscriptions.
+    /// Requests all keyspace events after this leadership, which its last reply identified. The listener repeats it
+    /// until it has reported its subscriptions.
     var resumesAfter: LeadershipEnd?
 }
 
@@ -58,7 +60,7 @@ struct ListenerMessage: Sendable {
     enum Body: Sendable {
         case batch(Batch)
         case poll(Poll)
-        /// Asks for the executor's `Activity`. Only from `ClusterLevel.largeCommits` on.
+        /// Requests the executor's `Activity`. Only from `ClusterLevel.largeCommits` on.
         case probe
         /// Also only from that level on.
         case part(MessagePart)
@@ -72,7 +74,7 @@ struct ListenerMessage: Sendable {
     var body: Body
 }
 
-/// What an executor is doing.
+/// An executor's current activity.
 enum Activity: UInt8 {
     /// Nothing that justifies a wait beyond the timeout.
     case ordinary = 0

@@ -15,13 +15,13 @@ package struct Request: Sendable {
         /// For the commands that clients cannot name.
         package init(_ command: Command, _ arguments: [Bytes]) { (self.command, self.arguments) = (command, arguments) }
 
-        /// About its size in memory.
+        /// Its approximate size in memory.
         package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
     }
 
     package enum Step: Sendable {
         case call(Call)
-        /// The encoded reply of a command that the listener has answered.
+        /// The encoded reply of a command that the listener has already handled.
         case answered(Bytes)
     }
 
@@ -89,7 +89,7 @@ package struct Request: Sendable {
         }
     }
 
-    /// About its size in memory.
+    /// Its approximate size in memory.
     package var bytes: Int {
         switch body {
         case .call(let call): call.bytes

@@ -1,4 +1,4 @@
-/// A range of a sorted set, as the arguments of a command give it.
+/// A range of a sorted set, as specified by a command's arguments.
 enum SortedSetRange {
     enum Kind {
         case rank
@@ -79,8 +79,8 @@ enum SortedSetRange {
 }
 
 extension Bytes {
-    /// A number as C's `strtod` reads it, which Redis uses for score ranges and SORT. Leading spaces are skipped, a
-    /// NUL ends the text, an empty text is zero, and an overflow is infinite.
+    /// Parses a number like C's `strtod`, which Redis uses for score ranges and SORT. Leading spaces are skipped, a NUL
+    /// ends the string, an empty string is zero, and an overflow is infinite.
     var asLenientDouble: Double? {
         guard let first, first != 0 else { return 0 }
         let digits = Array(prefix { $0 != 0 }.drop { $0 == 0x20 || (0x09...0x0D).contains($0) })

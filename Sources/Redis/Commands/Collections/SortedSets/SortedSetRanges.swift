@@ -15,7 +15,7 @@ enum SortedSetRanges {
         Command("zrevrangebyscore", -4, keys: .one) { try read($0, $1, form: (.score, true)) },
     ]
 
-    /// What the name of an older command implies, and ZRANGE takes as options.
+    /// The range kind and direction, which an older command implies by its name and ZRANGE takes as options.
     private typealias Form = (kind: SortedSetRange.Kind, isReversed: Bool)
 
     private struct Query {

@@ -1,4 +1,4 @@
-/// A consumer group of an open stream. Changes go to the stream's `GroupTree`, and last once the stream is saved.
+/// A consumer group of an open stream. Changes go to the stream's `GroupTree`, and persist once the stream is saved.
 final class ConsumerGroup {
     /// Times are in milliseconds since 1970.
     struct Consumer {
@@ -39,7 +39,7 @@ final class ConsumerGroup {
         try self.init(name, stored: stored, of: stream)
     }
 
-    /// The group exists once `move` was called.
+    /// The group is not stored until `move` is called.
     init(creating name: Bytes, of stream: EntryStream) throws {
         try stream.groupTree.tree.store.keyspace.checkLength(name.count)
         (self.stream, self.name, number) = (stream, name, stream.newNumber())

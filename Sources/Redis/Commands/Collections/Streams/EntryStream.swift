@@ -5,7 +5,8 @@ import KVProtocols
 /// Its first tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
 /// of them (sized). This format is permanent. See also `StreamMetadata` and `GroupTree`.
 final class EntryStream {
-    /// A request that has written more records leaves destroyed groups alone, so that they cannot make it fail.
+    /// A request that has already written this many records does not sweep destroyed groups, so that the sweep cannot
+    /// make it fail.
     private static let sweepingWrites: Int = 100
 
     let key: Bytes
@@ -127,7 +128,7 @@ final class EntryStream {
         try groupTree.tree.append(contentsOf: groups)
     }
 
-    /// Leaves a counter as it is for `nil`.
+    /// A `nil` argument leaves that counter unchanged.
     func setLastID(_ id: StreamID, entriesAdded: Int64?, maxDeletedID: StreamID?) {
         (metadata.lastID, isChanged) = (id, true)
         if let entriesAdded { metadata.entriesAdded = entriesAdded }
@@ -140,7 +141,7 @@ final class EntryStream {
         return metadata.lastNumber
     }
 
-    /// Each save removes some of them, starting with the next.
+    /// Schedules the group's items for removal. Each `save` removes some of them, starting with the next call.
     func discardItems(ofGroup number: Int) {
         metadata.destroyedGroups.append(number)
         isChanged = true

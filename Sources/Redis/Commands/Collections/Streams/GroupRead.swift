@@ -42,7 +42,7 @@ struct GroupRead {
             otherwise: .nullArray)
     }
 
-    /// `nil` asks for new entries.
+    /// Returns `nil` for `>`, which requests new entries.
     private static func lastSeen(_ argument: Bytes) throws -> StreamID? {
         guard argument != Array("$".utf8) else {
             throw CommandError(
@@ -54,7 +54,7 @@ struct GroupRead {
     }
 
     private mutating func deliver(_ group: ConsumerGroup, to consumer: ConsumerGroup.Consumer) throws -> [Reply] {
-        // Like a blocking pop, it leaves an entry for each client that has waited longer.
+        // Like a blocking pop, leave one entry for each client that has waited longer.
         let earlier: Int = options.timeout == nil ? 0 : context.earlierReaders(of: group.name, at: group.stream.key)
         let ranks: Range<Int> = try group.backlog().dropLast(earlier).prefix(options.limit)
         var (ids, entries): ([StreamID], [Reply]) = ([], [])
@@ -86,7 +86,7 @@ struct GroupRead {
         for old in try group.pending(in: group.pendingRanks(of: consumer, from: first).prefix(limit)) {
             let entry: Reply? = try group.stream.entry(old.id)
             let reply: Reply = entry ?? .array([.bulk(old.id.text), .nullArray])
-            // An empty list would tell the client that it has nothing pending.
+            // An empty list would make the client conclude that it has no pending entries.
             guard try allowance.admit(reply) || entries.isEmpty else { break }
             entries.append(reply)
             guard entry != nil else { continue }

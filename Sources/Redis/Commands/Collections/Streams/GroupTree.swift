@@ -4,13 +4,13 @@
 /// A group's key is the byte 0 and its name. The keys of its other items start with its number (varint) and a `Kind`.
 struct GroupTree {
     enum Kind: UInt8 {
-        /// A consumer's name; its number and times.
+        /// Maps a consumer's name to its number and times.
         case consumer = 0
-        /// A consumer's number; its name.
+        /// Maps a consumer's number to its name.
         case name = 1
-        /// An entry's ID; its consumer's number, delivery time and delivery count.
+        /// Maps an entry's ID to its consumer's number, delivery time and delivery count.
         case pending = 2
-        /// A consumer's number and the ID of a pending entry; no value.
+        /// The key is a consumer's number and the ID of a pending entry. There is no value.
         case owned = 3
     }
 

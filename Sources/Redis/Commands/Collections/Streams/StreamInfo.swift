@@ -42,7 +42,8 @@ struct StreamInfo {
         ]
     }
 
-    /// Redis estimates the lag from counters, which deleted entries falsify. The tree can count it.
+    /// Redis estimates the lag from counters, which become inaccurate when entries are deleted. The tree gives the
+    /// exact count.
     private func position(of group: ConsumerGroup) throws -> Fields {
         [
             ("last-delivered-id", .bulk(group.lastID.text)),

@@ -22,7 +22,7 @@ struct StreamProgress {
         length > 0 && metadata.maxDeletedID != .min && metadata.maxDeletedID >= max(firstID, id)
     }
 
-    /// It is known only at the two ends of the stream.
+    /// The number of entries added up to and including `id`. It is known only at the two ends of the stream.
     private func entriesAdded(through id: StreamID) -> Int64? {
         guard id <= metadata.lastID else { return nil }
         if length == 0 || id == metadata.lastID { return metadata.entriesAdded }

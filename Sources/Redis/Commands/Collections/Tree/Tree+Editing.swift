@@ -3,7 +3,8 @@
 extension Tree {
     private static let emptyField: Bytes = [0]
 
-    /// Where an overfull node is divided. Items added at an end of the tree leave full pages behind them.
+    /// Where an overfull node is split. Splitting next to an item that was added at an end of the tree leaves the other
+    /// page full.
     private enum Cut {
         case afterFirst
         case middle
@@ -131,7 +132,7 @@ extension Tree {
         parent.exchangeKey(at: 0, for: Self.emptyField)
     }
 
-    /// An underfull node stays if both neighbours are nearly full, because the average is then good enough. Nodes
+    /// An underfull node stays if both neighbours are nearly full, because the average fill is then good enough. Nodes
     /// that are not loaded have not changed, and are skipped.
     private func mergeIfUnderfull(_ index: Int, of parent: TreeNode) throws {
         guard index < parent.cellCount, let node = parent.children[index].node,

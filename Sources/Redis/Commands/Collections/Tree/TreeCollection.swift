@@ -12,7 +12,7 @@ final class TreeCollection {
     private(set) var roots: [TreeNode] = []
     private var entry: Entry
     private let database: Int
-    /// Tree IDs that `removeAll` gave up, and whose records the stored entry does not account for.
+    /// Tree IDs that `removeAll` abandoned, and whose records the stored entry does not account for.
     private var abandoned: [UInt64] = []
 
     /// `nil` if the key does not exist.

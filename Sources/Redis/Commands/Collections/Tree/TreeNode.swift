@@ -24,7 +24,7 @@ final class TreeNode {
     private static let maximumCount = 1 << 48
 
     struct Child {
-        /// Current, whereas the cell's count and stamp are updated only when the child is written.
+        /// Always up to date, whereas the cell's count and stamp are updated only when the child is written.
         var count: Int
         /// Set once the child is loaded.
         var node: TreeNode?
@@ -166,7 +166,7 @@ final class TreeNode {
         isDirty = true
     }
 
-    /// Moves the cells from `index` on to the end of a node of the same height.
+    /// Moves the cells starting at `index` to the end of another node of the same height.
     func moveCells(from index: Int, to other: TreeNode) {
         let (shift, before) = (other.bytes.count - offsets[index], total)
         other.bytes += bytes[offsets[index]...]
@@ -177,7 +177,7 @@ final class TreeNode {
         other.isDirty = true
     }
 
-    /// Exchanges everything but the nodes' places, so that a root can gain or lose a level.
+    /// Exchanges the nodes' contents but not their pages, so that a root can gain or lose a level.
     func swapContents(with other: TreeNode) {
         swap(&height, &other.height)
         swap(&bytes, &other.bytes)

@@ -1,4 +1,4 @@
-/// The way from a root to a position in a leaf. It is valid until the tree changes.
+/// The path from a root to a position in a leaf. It is valid until the tree changes.
 struct TreePath {
     /// Each branch from the root down, with the index of the child taken.
     var branches: [(node: TreeNode, index: Int)] = []
