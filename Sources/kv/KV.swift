@@ -3,7 +3,7 @@ import KVBackends
 import KVConformance
 import KVServer
 
-/// The only command: it contains the servers, a whole cluster on this machine, and a client.
+/// The root command, which contains the servers, a local cluster runner and a client.
 @main
 struct KV: AsyncParsableCommand {
     static let overview = """
@@ -55,7 +55,7 @@ struct KV: AsyncParsableCommand {
     static func main() async {
         Heap.restartIfUntuned(RawArguments.all.dropFirst().drop { $0 == ParentWatch.flag })
         FirstProcess.exitOnSignals()
-        // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
+        // `kv backend verify` starts this binary again, to run a backend in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         CompareWorker.runIfAsked(RawArguments.all)
         if let help = Overview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
@@ -74,7 +74,7 @@ struct KV: AsyncParsableCommand {
         }
     }
 
-    /// Prints the error, once and without a trace, and ends the process.
+    /// Prints the error once, without a stack trace, and exits.
     private static func end(with error: any Error, in command: (any ParsableCommand.Type)?) -> Never {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }

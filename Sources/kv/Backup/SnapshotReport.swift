@@ -2,7 +2,7 @@ import KVClient
 import KVProtocols
 import KVServer
 
-/// Tells the cluster how a save or a restore has ended, for its audit trail.
+/// Reports the outcome of a save or a restore to the cluster, for its audit trail.
 struct SnapshotReport {
     let client: CommandClient
     let target: TargetOptions

@@ -6,7 +6,7 @@ import KVSecurity
 ///
 /// Keys can be saved and restored while the controller is down, so a failure here never stops them.
 struct SnapshotTokens {
-    /// What a restore does with the snapshot's tokens.
+    /// How a restore treats the snapshot's tokens.
     enum Plan {
         case nothing
         /// The cluster uses tokens, but the snapshot has none.
@@ -51,7 +51,8 @@ struct SnapshotTokens {
 
     init(_ target: TargetOptions) { self.target = target }
 
-    /// `nil` without security or an admin token, and after a warning if the controller does not provide them.
+    /// Returns `nil` without security or without an admin token. If the controller does not provide the tokens, prints
+    /// a warning and returns `nil`.
     func fetch() async -> TokenLedger? {
         do {
             return try await isAdministrator() == true ? try await ClusterTokens(target).backup() : nil
@@ -62,7 +63,7 @@ struct SnapshotTokens {
     }
 
     /// - Parameter choice: `--tokens` or `--no-tokens`.
-    /// - Throws: if `--tokens` cannot be followed.
+    /// - Throws: if `--tokens` cannot be honored.
     func plan(_ saved: TokenLedger?, choice: Bool?) async throws(CommandFailure) -> Plan {
         guard choice != false else { return .nothing }
         guard let saved else {

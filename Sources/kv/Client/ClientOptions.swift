@@ -49,18 +49,19 @@ struct TargetOptions: ParsableArguments {
         return urls.isEmpty ? [list] : urls
     }
 
-    /// A client for key operations, optionally at one node.
+    /// A client for key operations, optionally directed at one node.
     func client(node: String? = nil) -> CommandClient { client(to: node.map { .node($0) } ?? .anyServer) }
 
     /// A client for requests that only the controller handles.
     func controller() -> CommandClient { client(to: .controller) }
 
-    /// One such client for each endpoint that the user specified.
+    /// One controller client for each endpoint that the user specified.
     func eachController() -> [CommandClient] {
         urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controller()]
     }
 
-    /// The client's timeout is a little longer than the server's, which knows better how an operation ended.
+    /// The client's timeout is slightly longer than the server's, because the server can report the outcome more
+    /// precisely.
     var clientTimeout: Duration { .milliseconds(timeout + 3_000) }
 
     private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: clientTimeout) }
@@ -82,13 +83,13 @@ struct TargetOptions: ParsableArguments {
         return String(cString: value)
     }
 
-    /// The target of an operation on `key`.
+    /// The request target (path and query) of an operation on `key`.
     func target(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
         guard !key.isEmpty else { throw ValidationError("the key is empty; keys must be 1 to 480 bytes long") }
         return query("/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeout))] + parameters)
     }
 
-    /// `path` with those parameters that have a value.
+    /// Appends the parameters that have a value to `path`.
     func query(_ path: String, _ parameters: [(String, String?)]) -> String {
         let pairs = parameters.compactMap { name, value in value.map { "\(name)=\($0.percentEncoded)" } }
         return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
@@ -99,7 +100,7 @@ struct TargetOptions: ParsableArguments {
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     /// The bare value, or one per line.
     case raw
-    /// A table for people.
+    /// A human-readable table.
     case table
     /// JSON as the server sends it.
     case json
@@ -111,6 +112,6 @@ struct OutputOptions: ParsableArguments {
 }
 
 extension ServerAnswer {
-    /// The server's own document, with a line end.
+    /// Prints the server's JSON document, followed by a newline.
     func printJSON() { Terminal.write(Output.json(body)) }
 }

@@ -4,7 +4,7 @@ import KVEssentials
 import KVHTTP
 import KVSecurity
 
-/// The credentials of commands, and the authorities that they trust.
+/// The credentials that commands use, and the CAs that they trust.
 enum ClientSecurity {
     /// The credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, which other users of the
     /// machine can see.
@@ -20,7 +20,7 @@ enum ClientSecurity {
         }
     }
 
-    /// The transport of a process of that cluster.
+    /// The transport for a process that belongs to `cluster`.
     static func member(of cluster: ServerSecurity) -> Transport {
         Transport(Access(encryption: cluster.certificates?.client, token: nil))
     }

@@ -2,7 +2,7 @@ import KVClient
 import KVSystem
 import Synchronization
 
-/// Sends a command's requests to one of the user's endpoints, and fails over to the others.
+/// Sends a command's requests to one of the user's endpoints, and fails over to the remaining endpoints.
 ///
 /// Endpoints are probed before use, so that a hung server does not receive a write. A write moves to another endpoint
 /// only if it certainly had no effect. The addresses in the cluster map are not used, because they may be unreachable
@@ -11,7 +11,7 @@ final class CommandClient: Sendable {
     private struct Selection: Sendable {
         /// The position in `endpoints`.
         var index: Int
-        /// That endpoint, or the controller that it named.
+        /// That endpoint, or the controller that it reported.
         var server: Endpoint
     }
 
@@ -41,7 +41,7 @@ final class CommandClient: Sendable {
     /// The server that receives the next request.
     func server() async throws(CommandFailure) -> Endpoint { try await select(excluding: []).server }
 
-    /// As `Endpoint.request`, with failover.
+    /// Like `Endpoint.request`, with failover.
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerAnswer {
@@ -104,7 +104,7 @@ final class CommandClient: Sendable {
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
         let known = state.locked { $0 }
         if let selection = known.selection { return selection }
-        // An unusable entry is an error now, not on the day when the endpoints before it are down.
+        // Reports an unusable entry now, rather than later when the endpoints before it are down.
         for endpoint in endpoints { try endpoint.validate() }
         let selection: Selection = try await Race.first(
             of: known.order.filter { !failed.contains($0) },

@@ -3,9 +3,9 @@ import KVClient
 import KVDocuments
 import KVSystem
 
-/// Converts failed answers to errors and exit codes for scripts.
+/// Converts failed responses to errors and exit codes for scripts.
 extension Endpoint {
-    /// The error when there is no answer.
+    /// The error for a request that got no response.
     /// - Parameter expiry: describes the expired certificate that made the handshake fail.
     func failure(_ silence: Silence, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(silence.reason)"
@@ -35,12 +35,12 @@ extension Endpoint {
     }
 
     static func failure(status: Int, _ problem: ProblemDocument, isWrite: Bool) -> CommandFailure {
-        // The details can quote a key, which must not start a line of its own.
+        // The details can quote a key, which must not be able to inject a line break.
         let message = Terminal.printable(problem.summary)
         if problem.outcome == "unknown", isWrite { return CommandFailure(.outcomeUnknown, message, isTransient: true) }
         switch status {
         case 401: return CommandFailure(.error, "\(message) (set KV_TOKEN)")
-        // An unknown path or node, or a node without a replica, says nothing about whether the key exists.
+        // A 404 for an unknown path or node, or a node without a replica, does not show whether the key exists.
         case 404 where problem.code == "not_found": return CommandFailure(.notFound, message)
         case 412: return CommandFailure(.preconditionFailed, message)
         case 408, 421: return CommandFailure(.error, message, isTransient: true)
@@ -50,19 +50,19 @@ extension Endpoint {
             let isQuorum = noQuorumCodes.contains(problem.code ?? "")
             return CommandFailure(isQuorum ? .noQuorum : .error, message, isTransient: true)
         case 504: return CommandFailure(isWrite ? .outcomeUnknown : .noQuorum, message, isTransient: true)
-        // The disk is full, and may have room again.
+        // The disk is full, but space may be freed soon.
         case 507: return CommandFailure(.error, message, isTransient: true)
         default: return CommandFailure(.error, message)
         }
     }
 
-    /// Codes of problems which mean that too few members of the key's partition can be reached at the moment.
+    /// The problem codes that mean that too few members of the key's partition are currently reachable.
     private static let noQuorumCodes: Set<String> = [
         "no_quorum", "no_partition", "electing", "not_leader", "timeout", "no_nodes", "node_unreachable",
     ]
 
-    /// The answer is not from the store, but perhaps from a proxy, a login page or another server. A write may have
-    /// reached the store before, unless the answer refuses it as a bad request.
+    /// The error for a response that did not come from the store, but perhaps from a proxy, a login page or another
+    /// server. A write may still have reached the store, unless the status is 3xx or 4xx.
     static func foreign(_ answer: ServerAnswer, from url: String, isWrite: Bool) -> CommandFailure {
         let server = answer.header("server")
         let who = server.isEmpty ? "" : " (server: \(server))"

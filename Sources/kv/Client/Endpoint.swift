@@ -2,18 +2,18 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 
-/// One address of a cluster, as a person has given it: the controller's, which forwards requests for keys, or a node's.
+/// One address of a cluster, as the user gave it: either a node, or the controller, which forwards key requests.
 ///
-/// It sends each request once and to no other server. The server itself waits for a leader as long as the request
-/// allows, and the nodes' own addresses may be unreachable from a person's machine.
+/// It sends each request once, and to no other server. The server waits for a leader for as long as the request allows,
+/// and the nodes' own addresses may be unreachable from the user's machine.
 struct Endpoint: Sendable {
-    /// `http://host:port`, without a slash at the end; the given text when that is no address.
+    /// `http://host:port`, without a trailing slash; the original text if it is not a valid address.
     let url: String
     private(set) var timeout: Duration
     /// Set for a discovered address, so that another cluster rejects the requests.
     var clusterID: String?
     private let address: Result<ServerAddress, CommandFailure>
-    /// The first request reports an error in it.
+    /// If this holds an error, the first request reports it.
     private let transport: Result<Transport, CommandFailure>
 
     init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
@@ -47,7 +47,8 @@ struct Endpoint: Sendable {
     /// Checks the address and the credentials without sending anything.
     func validate() throws(CommandFailure) { _ = try connections() }
 
-    /// - Throws: `CommandFailure` when the address or a variable is wrong, or a token would be sent unencrypted.
+    /// - Throws: `CommandFailure` if the address or an environment variable is invalid, or a token would be sent
+    ///   without TLS.
     private func connections() throws(CommandFailure) -> (ServerAddress, Transport) {
         let (address, transport) = (try address.get(), try transport.get())
         guard transport.access.mayBeSent(to: address) else {
@@ -59,9 +60,9 @@ struct Endpoint: Sendable {
         return (address, transport)
     }
 
-    /// Sends one request and waits for the whole answer, whatever its status. Never sends twice.
-    /// - Parameter target: path and query, with everything escaped.
-    /// - Throws: `CommandFailure` when there is no answer: `.outcomeUnknown` for a write that may have arrived.
+    /// Sends one request and waits for the complete response, whatever its status. Never sends the request twice.
+    /// - Parameter target: the path and query, already escaped.
+    /// - Throws: `CommandFailure` if there is no response, with `.outcomeUnknown` for a write that may have arrived.
     func send(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerAnswer {
@@ -80,9 +81,9 @@ struct Endpoint: Sendable {
         return await CertificateDates.problem(at: url, authority: TargetOptions.variable("KV_CA"))
     }
 
-    /// As `send`, but requires a status below 300.
-    /// - Throws: `CommandFailure` with the message and code of the problem document; a different one when the answer
-    ///   did not come from this store.
+    /// Like `send`, but requires a status below 300.
+    /// - Throws: `CommandFailure` with the message and code of the problem document, or a different failure if the
+    ///   response did not come from this store.
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerAnswer {
@@ -94,8 +95,8 @@ struct Endpoint: Sendable {
         return answer
     }
 
-    /// Begins to read server-sent events.
-    /// - Parameter id: that of the last event that was read, from which the server continues.
+    /// Opens a stream of server-sent events.
+    /// - Parameter id: the ID of the last event that was read. The server resumes after it.
     func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
         -> EventStream
     {
@@ -114,8 +115,8 @@ struct Endpoint: Sendable {
         }
     }
 
-    /// A client for the whole cluster of this address: requests go straight to the nodes that lead the keys, and writes
-    /// that were not applied are retried until `timeout`. For many keys.
+    /// A client for bulk operations on this address's whole cluster. Requests go directly to each key's leader, and
+    /// writes that were not applied are retried until `timeout`.
     func store(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
         let (address, transport) = try connections()
         var addresses = [address]

@@ -10,7 +10,7 @@ struct EndpointProbe: Sendable {
         case node(String)
     }
 
-    /// A node that is not ready is a last resort: it can still serve local reads and report what is wrong.
+    /// A node that is not ready is a last resort: it can still serve local reads and report its problem.
     private static let notReadyDelay = Duration.seconds(1)
 
     let destination: Destination
@@ -24,7 +24,7 @@ struct EndpointProbe: Sendable {
         do throws(CommandFailure) {
             return .success(try await probe(endpoint))
         } catch {
-            // The user did not ask for this endpoint, so its failure would only confuse.
+            // The user did not specify this endpoint, so its failure would only be confusing.
             return .failure(isGuess(endpoint) ? CommandFailure(.error, "") : error)
         }
     }
@@ -59,7 +59,7 @@ struct EndpointProbe: Sendable {
         return endpoint
     }
 
-    /// With an embedded controller, each node names its own control port.
+    /// With an embedded controller, each node reports its own control port.
     private func isInDefaultEmbeddedCluster(
         _ endpoint: Endpoint, _ identity: ServerHealth
     ) async throws(CommandFailure) -> Bool {

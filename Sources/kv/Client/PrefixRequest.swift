@@ -15,7 +15,7 @@ struct PrefixRequest {
             .delete, "/keys", [("all", String(all)), ("dry_run", String(dryRun))], deletes: !dryRun, after: start)
     }
 
-    /// The other exit codes promise that nothing was written.
+    /// Uses `.outcomeUnknown`, because the other exit codes guarantee that nothing was written.
     static func stopped(after total: Int, by failure: CommandFailure) -> CommandFailure {
         CommandFailure(
             .outcomeUnknown,

@@ -3,12 +3,12 @@ import KVProtocols
 import KVRedisCommands
 #endif
 
-/// Shows the records of Redis databases to people. Both functions return `nil` for any other value.
+/// Formats the records of Redis databases for display. Both functions return `nil` for any other value.
 enum RedisView {
     #if Redis
     private static let elementsInLine = 3
     private static let attempts = 3
-    /// Long elements have records of their own. No more are read after this many bytes.
+    /// Long elements have their own records. Reading stops after this many bytes.
     private static let pageBudget = 8 << 20
 
     /// The type, the count and the first elements that are in the record itself.

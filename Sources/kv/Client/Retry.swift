@@ -1,8 +1,8 @@
-/// Repeats a request for a while, when it may succeed in a moment.
+/// Retries a request after transient failures, for a limited time.
 struct Retry: Sendable {
     private static let interval = Duration.milliseconds(500)
 
-    /// The time after the first attempt from which on no other is begun.
+    /// No new attempt starts later than this after the first attempt.
     let limit: Duration
     let now: @Sendable () -> ContinuousClock.Instant
     let pause: @Sendable (Duration) async throws -> Void
@@ -17,10 +17,10 @@ struct Retry: Sendable {
     }
 
     /// - Parameters:
-    ///   - explanation: makes the message after the timeout from that of the last failure.
-    ///   - ask: one attempt; temporary failures are retried.
-    /// - Throws: permanent failures of `ask`, unchanged; after the timeout the last failure, explained, with its own
-    ///   code; the errors of `pause`.
+    ///   - explanation: builds the timeout message from the message of the last failure.
+    ///   - ask: one attempt; transient failures are retried.
+    /// - Throws: permanent failures of `ask`, unchanged; after the timeout, the last failure with its own code and the
+    ///   explanation; the errors of `pause`.
     func run<Answer>(
         explanation: (_ last: String) -> String, _ ask: () async throws -> Answer
     ) async throws -> Answer {

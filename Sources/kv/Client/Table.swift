@@ -1,19 +1,19 @@
 import KVServer
 
-/// Aligned columns of text for people; control characters for the terminal are escaped.
+/// A human-readable table with aligned columns. Terminal control characters are escaped.
 struct Table {
     let header: [String]
     private(set) var rows: [[String]] = []
 
     init(_ header: String...) { self.header = header }
 
-    /// One text for each column of the header.
+    /// Adds a row, which must have one cell for each column of the header.
     mutating func add(_ row: String...) {
         precondition(row.count == header.count)
         rows.append(row.map { Terminal.printable($0) })
     }
 
-    /// The lines with newlines. The header is bold where there are colours.
+    /// The table as newline-terminated lines. The header is bold if colors are enabled.
     func text(hasColour: Bool) -> String {
         let widths = header.indices.map { column in ([header] + rows).map { $0[column].count }.max() ?? 0 }
         func line(_ row: [String]) -> String {

@@ -21,8 +21,8 @@ enum ValueSource: Hashable {
         }
     }
 
-    /// Reads everything; blocks until then.
-    /// - Throws: `CommandFailure` when it can't be read or is longer than any server accepts.
+    /// Blocks until the whole value has been read.
+    /// - Throws: `CommandFailure` if the value cannot be read, or is longer than any server accepts.
     func bytes() throws(CommandFailure) -> [UInt8] {
         switch self {
         case .text(let text): return RawArguments.bytes(of: text)

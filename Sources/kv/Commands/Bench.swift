@@ -107,7 +107,7 @@ struct BenchBackends: AsyncParsableCommand {
             }
     }
 
-    /// The registry's `plugin` with a library, named like the library's file.
+    /// The registry's `plugin` backend, bound to a library and named after the library's file.
     private static func plugin(_ library: String) -> BackendFactory {
         let file = library.split(separator: "/").last.map(String.init) ?? library
         return BackendFactory(type: file, summary: library, loadsLibrary: true) { context throws(StorageError) in

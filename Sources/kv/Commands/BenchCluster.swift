@@ -60,7 +60,7 @@ struct BenchCluster: AsyncParsableCommand {
         if let warning = Build.warning { Output.note("warning: \(warning)") }
         let result = try await measure(plan)
         let report = LoadReport(result)
-        // The names of failures come from servers.
+        // The failure names come from servers, so they are escaped.
         Terminal.write(Array(Terminal.printable(report.text, keepingLines: true).utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
@@ -102,7 +102,7 @@ struct BenchCluster: AsyncParsableCommand {
         return plan
     }
 
-    /// Shows a separate bar for each stage, so that its rate is the stage's.
+    /// Shows a separate progress bar for each stage, so that each rate covers only its own stage.
     private final class StageBars: Sendable {
         private let current = Mutex((stage: "", bar: ProgressBar()))
 

@@ -17,7 +17,7 @@ struct CompactBackend: AsyncParsableCommand {
             The command waits for the result. Interrupting it does not stop the node's compaction.
             """)
 
-    /// How long a node may take to begin, and the controller may be unreachable.
+    /// How long a node may take to begin, and how long the controller may be unreachable.
     private static let patience = Duration.seconds(40)
 
     @OptionGroup var target: TargetOptions

@@ -105,7 +105,7 @@ struct CompareBackends: AsyncParsableCommand {
     }
 
     private func show(_ report: CompareReport) throws {
-        // The text has these notes below its table.
+        // The text format already includes these notes below its table.
         if output.output == .json || output.output == .raw {
             for note in report.exclusionNotes { Output.note("warning: \(note)") }
         }

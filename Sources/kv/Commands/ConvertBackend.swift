@@ -95,15 +95,15 @@ struct ConvertBackend: AsyncParsableCommand {
     }
 }
 
-/// A type of backend and a folder, in the form of command arguments.
+/// A backend type and a directory, as given in command arguments.
 struct BackendPlace {
     var type: String
-    /// Absolute.
+    /// An absolute path.
     var path: String
     /// See `BackendContext.level`.
     var level = ClusterLevel.oldest
 
-    /// `TYPE:FOLDER`
+    /// Parses `TYPE:DIR`.
     init(_ text: String) throws {
         guard let colon = text.firstIndex(of: ":"), colon != text.startIndex,
             case let path = String(text[text.index(after: colon)...]), !path.isEmpty
@@ -118,7 +118,7 @@ struct BackendPlace {
         self.path = BackendPlace.standard(path)
     }
 
-    /// The data folder of a node, as described by its own marks.
+    /// A node's data directory, as described by its marker files.
     static func existing(_ path: String) throws -> (place: BackendPlace, partitions: Int) {
         let path = standard(path)
         guard try !DataFolder.isBeingSetAside(path) else {
@@ -166,10 +166,10 @@ struct BackendPlace {
         return CompareCandidate(name: type, type: type, library: library, options: options).configuration(path: path)
     }
 
-    /// Makes the path absolute, so that it names the same folder in any later working directory: a converted folder
-    /// records the path to which its data went.
+    /// Makes the path absolute, so that it names the same directory from any working directory. This matters because a
+    /// converted directory records the path to which its data was moved.
     private static func standard(_ path: String) -> String {
-        // An empty path names no folder, not even the current one.
+        // An empty path does not name a directory, not even the current one.
         guard !path.isEmpty else { return path }
         return DataFolder.place(of: URL(filePath: path).standardizedFileURL.path)
     }

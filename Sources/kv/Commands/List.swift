@@ -82,7 +82,8 @@ struct List: AsyncParsableCommand {
         Terminal.write(Output.json(Array(try encoder.encode(page))))
     }
 
-    /// Prints a key per line, or a key, a tabulator and its value. On a terminal control characters are escaped.
+    /// Prints one line per key: the key alone, or the key, a tab and its value. Control characters are escaped on a
+    /// terminal.
     private func printRaw(_ page: KeysDocument) {
         var bytes: [UInt8] = []
         for entry in page.keys {

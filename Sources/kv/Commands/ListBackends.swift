@@ -17,7 +17,7 @@ struct ListBackends: AsyncParsableCommand {
         completion: .file(extensions: ["so"]))
     var library: String?
 
-    /// One backend type. `options` also names those without a declaration.
+    /// One backend type. `options` also includes the options that have no declaration.
     struct Entry {
         let type: String
         let summary: String
@@ -60,7 +60,7 @@ struct ListBackends: AsyncParsableCommand {
         var options = Table("type", "option", "values", "default", "meaning")
         for entry in entries {
             let summary = entry.isInstalled ? entry.summary : "not installed: \(entry.summary)"
-            // In a configuration, the library is a field beside the options.
+            // In a configuration, the library is a separate field, not one of the options.
             let names = entry.options.filter { $0 != BackendFactory.libraryOption }
             types.add(entry.type, names.joined(separator: " "), summary)
             for option in entry.declarations {

@@ -80,7 +80,8 @@ struct Lock: AsyncParsableCommand {
     private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
         let result: Result<kv_watchdog_result, any Error>
         do { result = .success(try await child.run(under: lock, on: Self.executor)) } catch { result = .failure(error) }
-        // If kv was paused after the command had finished in time, an expired key is not a loss.
+        // If `kv` was paused after the command had finished in time, an expired key does not mean that the lock was
+        // lost.
         let isCurrent = ContinuousClock.now < lock.deadline
         switch await lock.release() {
         case .released: break

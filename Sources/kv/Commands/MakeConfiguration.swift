@@ -74,7 +74,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         // One message is clearer than an error for each process of a file that does not exist yet.
         if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
         let text = self.text
-        // A configuration that this program would refuse must not be written.
+        // Never writes a configuration that this binary would reject.
         let (cluster, warnings) = try BackendCheck.load(
             text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has)
         do {

@@ -103,7 +103,7 @@ struct Policy: AsyncParsableCommand {
         ].compactMap { $0 }
     }
 
-    /// Scripts are not asked, because they never were.
+    /// Prompts only on a terminal, so that existing scripts keep working.
     private func confirm() throws(CommandFailure) {
         guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else { return }
         Terminal.write(Array("Delete these replicas? [y/N] ".utf8), to: .error)

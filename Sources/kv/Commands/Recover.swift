@@ -53,7 +53,7 @@ struct Recover: AsyncParsableCommand {
 
     func run() async throws {
         var target = target
-        // The server waits for silent nodes, so this takes longer.
+        // The server waits for unresponsive nodes, so this request needs a longer timeout.
         if target.timeout < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
         let client = target.controller()
         let parameters: [(String, String?)] =

@@ -89,11 +89,12 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let failure: CommandFailure? = try await restore.preview()
         if dryRun { Output.note("dry run: nothing was changed") }
         if let failure { throw failure }
-        // A script must not take the plan for a restore.
+        // A script must not mistake the plan for a completed restore.
         guard dryRun else { throw CommandFailure(.error, "nothing was changed; to apply these changes, add --yes") }
     }
 
-    /// The prefix of the keys to restore. It is never wider than the snapshot's, which says nothing about other keys.
+    /// The prefix of the keys to restore. It is never wider than the snapshot's prefix, because the snapshot has no
+    /// information about other keys.
     private func scope(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
         guard !replace || head.source == .cluster else {
             throw CommandFailure(

@@ -20,7 +20,7 @@ struct SaveSnapshot: AsyncParsableCommand {
             records, including tombstones and versions. Both can be stale and contain parts of transactions.
             """)
 
-    /// How long a page is retried while some partition can't answer.
+    /// How long a page is retried while a partition is unavailable.
     private static let retryTimeout = Duration.seconds(30)
 
     @OptionGroup var target: TargetOptions
@@ -168,7 +168,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         }
     }
 
-    /// A complete page: the request is repeated when a partition could not answer.
+    /// Fetches a complete page. The request is repeated if a partition could not be listed.
     static func page(_ repetition: Retry, ask: () async throws -> KeysDocument) async throws -> KeysDocument {
         try await repetition.run {
             "cannot save a complete snapshot: \($0); run `kv status` for details"

@@ -23,7 +23,7 @@ struct Security: AsyncParsableCommand {
             ReplaceAuthority.self,
         ])
 
-    /// The folder with certificates and tokens.
+    /// The directory with the certificates and tokens.
     struct Place: ParsableArguments {
         @OptionGroup var source: ConfigurationOptions
 
@@ -61,7 +61,8 @@ struct Security: AsyncParsableCommand {
                 if try folder.makeCertificate(process, anew: renew) {
                     Output.note("created \(file)")
                 } else if case let missing = try folder.missingHosts(of: process), !missing.isEmpty {
-                    // It may come from another issuer, or have names that the operator still needs.
+                    // The certificate is kept, because it may come from another issuer or have names that the operator
+                    // still needs.
                     Output.note(
                         "warning: \(file) is not valid for \(missing.joined(separator: ", ")), so clients cannot "
                             + "connect there; repeat this command with --renew")
@@ -174,7 +175,7 @@ extension SecurityFolder {
 }
 
 extension ClusterConfiguration {
-    /// All processes, with the names under which they are reached.
+    /// All processes, with the host names at which they are reached.
     fileprivate var securityMembers: [SecurityFolder.Member] {
         func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityFolder.Member {
             let own = addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }

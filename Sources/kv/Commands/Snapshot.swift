@@ -75,7 +75,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         var records: UInt64
         var tombstones: UInt64
         var bytes: UInt64
-        /// Hexadecimal; equal for equal keys and values.
+        /// A hexadecimal digest, which is the same for snapshots with the same keys and values.
         var content: String
         var isPointInTime: Bool
         var tokens: Int?

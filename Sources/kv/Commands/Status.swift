@@ -50,7 +50,7 @@ struct Status: AsyncParsableCommand {
         do { return try await client.request(.get, "/health") } catch {
             guard error.isTransient else { throw error }
             var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
-            // The default address is that of `kv up`, and its error already says how to start that cluster.
+            // The default address is that of `kv up`, and its error already explains how to start that cluster.
             if target.urls != nil {
                 lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) }
             }
@@ -133,7 +133,7 @@ struct Nodes: AsyncParsableCommand {
 }
 
 extension HealthDocument {
-    /// What is missing before another node may be stopped; `nil` when nothing is.
+    /// Why it is not yet safe to stop another node; `nil` if it is safe.
     fileprivate var lack: String? {
         if verdict != "ok" { return "the cluster is \(verdict): \(Output.clauses(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
@@ -150,7 +150,7 @@ extension NodeDocument {
         !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
     }
 
-    /// A plugin chooses its own name, so it is marked to tell it from a built-in backend of that name.
+    /// A plugin chooses its own name, so it is marked to distinguish it from a built-in backend of that name.
     fileprivate var backendText: String {
         guard let backendName, backendName != backend else { return backend }
         return "\(backendName) (\(backend))"

@@ -124,7 +124,7 @@ struct Transact: AsyncParsableCommand {
         }
     }
 
-    /// What was read, a sum, or the version of a write; empty where there is no value any more.
+    /// The value that was read, the result of an increment, or the version of a write. Empty if the key has no value.
     private static func bytes(of result: BatchResultsDocument.Result) -> [UInt8] {
         if result.op == "delete" { return [] }
         let version = result.version ?? ""

@@ -55,7 +55,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
         @Argument(help: "The node's name.") var name: String
 
-        /// The timeout in seconds. Leadership is handed over within seconds, unless something prevents it.
+        /// The timeout in seconds. A leadership transfer takes seconds, unless something blocks it.
         private static let timeout = 60
 
         func run() async throws {
@@ -68,13 +68,13 @@ struct Upgrade: AsyncParsableCommand {
             // Only nodes of level 5 need the controller to turn their clients away.
             if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
                 try await until {
-                    // The request is repeated, as the node's last heartbeat may have claimed leadership that others had
-                    // already taken over.
+                    // The request is repeated, because the node's last heartbeat may have claimed leadership that other
+                    // nodes had already taken over.
                     _ = try await client.request(.post, node + "/hand-over")
-                    // Any key will do, because the node no longer answers anything.
+                    // Any key will do, because the node no longer serves any request.
                     return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
                 }
-                // Clients that asked the node before learn of it with their next request.
+                // Clients that were using the node find out with their next request.
                 try await Task.sleep(for: .seconds(1))
             }
             Output.note("\(name) is no longer a leader; restart it with the new binary")
@@ -89,8 +89,8 @@ struct Upgrade: AsyncParsableCommand {
                 .error, "\(name) is still a leader after \(Self.timeout) s; run `kv status` for details")
         }
 
-        /// Makes every other node learn the new leaders. Nodes without a copy of a partition remember its last leader,
-        /// and what they send there while it stops would get no answer.
+        /// Makes every other node discover the new leaders. A node without a replica of a partition caches its last
+        /// leader, and requests that it forwards to that leader during the shutdown would get no response.
         private func refreshHints(_ client: CommandClient) async throws {
             let nodes = try await client.document("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {

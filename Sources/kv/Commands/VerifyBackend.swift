@@ -111,7 +111,7 @@ struct VerifyBackend: AsyncParsableCommand {
         }
     }
 
-    /// Parses the options as the configuration file would have them, and a plugin's library.
+    /// Parses the options into the values that a configuration file would give, and adds a plugin's library.
     static func parse(
         _ options: [String], plugin: String? = nil, for factory: BackendFactory
     ) throws -> [String: OptionValue] {

@@ -85,7 +85,7 @@ struct Watch: AsyncParsableCommand {
                 }
                 watching.interrupted("the server closed the stream")
             } catch let error as CommandFailure {
-                // A failure of the first connection is reported to the person, as the address may be wrong.
+                // A failure of the first connection is reported to the user, because the address may be wrong.
                 guard error.isTransient, watching.hasBegun else { throw error }
                 watching.interrupted(error.message)
             }
@@ -94,14 +94,14 @@ struct Watch: AsyncParsableCommand {
     }
 }
 
-/// What has been shown so far.
+/// The state of a running watch: its position and its output so far.
 private struct Watching {
     var left: Int
     let format: OutputFormat
     let hidesInternal: Bool
     var initial: InitialKeys?
     var command: EventCommand?
-    /// The position from which the next connection continues.
+    /// The position at which the next connection resumes.
     private(set) var id: String?
     private(set) var hasBegun = false
     private var isInterrupted = false
@@ -112,7 +112,7 @@ private struct Watching {
         self.format = format
     }
 
-    /// Returns whether there is more to show.
+    /// Handles one event, and returns whether the watch should continue.
     mutating func take(_ event: EventParser.Event) async throws -> Bool {
         id = event.id ?? id
         if isInterrupted { Output.note("reconnected") }
@@ -157,7 +157,7 @@ private struct Watching {
 
     private func show(_ event: EventParser.Event, _ change: Change?) {
         guard format == .raw else {
-            // The event's name becomes a member of the document.
+            // The event's name becomes a field of the document.
             let rest = event.data.dropFirst()
             return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + rest))
         }

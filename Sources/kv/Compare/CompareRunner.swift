@@ -18,7 +18,7 @@ struct CompareRunner: Sendable {
 
     /// Removes all its files before it returns or throws, also after SIGINT, SIGTERM or SIGHUP.
     func run() async throws -> [CompareRow] {
-        // A closed standard error must not end the process before it has cleaned up.
+        // A closed standard error must not terminate the process before it has cleaned up.
         signal(SIGPIPE, SIG_IGN)
         // nohup ignores SIGHUP, and that has to stay in effect.
         let ignoresHangUp = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
@@ -82,7 +82,7 @@ struct CompareRunner: Sendable {
         switch outcome.result {
         case .inspected(let secrets): return secrets
         case .failed: throw failure(index, outcome)
-        // It has crashed, which the durability check reports without ending the comparison.
+        // The plugin has crashed, which the durability check reports without ending the comparison.
         default: return Set(try backends[index].candidate.options.keys)
         }
     }
@@ -108,7 +108,7 @@ struct CompareRunner: Sendable {
             let total = Double(phase.steps.count * backends.count)
             for (round, step) in phase.steps.enumerated() {
                 for turn in backends.indices {
-                    // Each round starts with another backend, so that none always runs first.
+                    // Each round starts with a different backend, so that no backend always runs first.
                     let index = (round + turn) % backends.count
                     guard rows[index].failure == nil else { continue }
                     let done = Double(round * backends.count + turn)
@@ -120,7 +120,8 @@ struct CompareRunner: Sendable {
                     } else if rows[index].durability.isEstablished {
                         throw failure(index, outcome)
                     } else {
-                        // The recommendation does not depend on this backend, so the others are still worth measuring.
+                        // The recommendation does not depend on this backend, so the remaining backends are still worth
+                        // measuring.
                         (rows[index].samples, rows[index].failure) = ([:], outcome.reason)
                     }
                 }
@@ -162,7 +163,7 @@ struct CompareRunner: Sendable {
         return Outcome(ending: ending, result: state.result, lastLine: state.lastLine)
     }
 
-    /// What a running child has reported.
+    /// The messages that a running child has sent.
     private final class Reports: Sendable {
         let state = Mutex<(result: CompareWorker.Message?, lastLine: String?)>((nil, nil))
     }
@@ -189,7 +190,7 @@ struct CompareRunner: Sendable {
     }
 }
 
-/// A line per phase on standard error, and a bar if that is a terminal. For any thread.
+/// Prints a line per phase on standard error, and a progress bar if that is a terminal. Thread-safe.
 private final class CompareProgress: Sendable {
     private let bar = Mutex(ProgressBar())
 

@@ -12,7 +12,7 @@ enum CompareSelection {
         let name: String
         let type: String
         var library: String?
-        /// As `name=value`.
+        /// Each in the form `name=value`.
         var options: [String] = []
 
         var candidate: CompareCandidate {
@@ -27,7 +27,7 @@ enum CompareSelection {
 
     /// - Parameters:
     ///   - types: comma-separated; `nil` for all durable backends that are installed.
-    ///   - options: as `backend.name=value`.
+    ///   - options: each in the form `backend.name=value`.
     static func backends(types: String?, plugins: [String], options: [String]) throws -> [Backend] {
         var backends = try (types.map { $0.split(separator: ",").map(String.init) } ?? installed).map { type in
             guard try !BackendRegistry.factory(type: type).loadsLibrary else {

@@ -35,7 +35,7 @@ enum CompareWorker {
     static let inspectionSeconds: UInt32 = 60
 
     private static let flag = "--backend-compare-worker"
-    /// Separates messages from whatever a plugin prints.
+    /// Distinguishes messages from a plugin's own output.
     private static let prefix = "kv-compare:"
 
     static func arguments(for job: Job) throws -> [String] {
@@ -57,7 +57,7 @@ enum CompareWorker {
             exit(0)
         } catch {
             send(.failed(CommandFailure(error)?.message ?? "\(error)"))
-            // The store may still be open, and a plugin's exit handlers need not expect that.
+            // The store may still be open, which a plugin's exit handlers may not expect.
             _exit(1)
         }
     }

@@ -11,15 +11,15 @@ struct ExistingDirectory {
 
     func hasData() throws -> Bool { try DataFolder.occupant(of: path) != nil || DataFolder.isBeingSetAside(path) }
 
-    /// Only nodes write one.
+    /// Only nodes write a journal.
     func hasJournal() throws -> Bool {
         let journal = "\(path)/.kv/journal"
         return try FileManager.default.fileExists(atPath: journal)
             && !FileManager.default.contentsOfDirectory(atPath: journal).isEmpty
     }
 
-    /// Changes nothing.
-    /// - Throws: if a process is using the directory, or if it holds something else than a node's data.
+    /// Checks that the directory can be used, without changing it.
+    /// - Throws: if a process is using the directory, or if it holds anything other than a node's data.
     func check() throws {
         guard try !hasData() else { return try DataFolder.claim(path).release() }
         try DataFolder.requireOutsideOthers(path)
@@ -32,7 +32,8 @@ struct ExistingDirectory {
         }
     }
 
-    /// Saves where the cluster is. That comes first, so that an interruption cannot leave an empty, unmarked directory.
+    /// Saves the cluster's addresses. This happens before any data is moved, so that an interruption cannot leave an
+    /// empty, unmarked directory.
     /// - Returns: the path to which the data was moved, if any.
     func mark(peers: [String], movingDataAside: Bool) throws -> String? {
         // Root may be preparing the directory for a service's user.

@@ -71,7 +71,7 @@ struct JoinedDirectory {
         try files.write(String(decoding: JSONEncoder().encode(enrollment), as: UTF8.self), to: Enrollment.fileName)
     }
 
-    /// Carries the cluster's tokens and any enrollment over to the result of a backend conversion. Repeatable.
+    /// Copies the cluster's tokens and any enrollment to the target of a backend conversion. Idempotent.
     func copy(to target: JoinedDirectory, backend: String, options: [String: OptionValue]) throws {
         let tokens = TokenReplica.path(inDataDirectory: target.path)
         if try TokenReplica.read(tokens) == nil {

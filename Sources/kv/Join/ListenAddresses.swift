@@ -24,7 +24,8 @@ struct ListenAddresses {
         return host
     }
 
-    /// The preferred port, or else a random one from `fallback` on, so that nodes that start together rarely collide.
+    /// The preferred port, or else a random port at or above `fallback`, so that nodes that start together rarely
+    /// collide.
     func free(on host: String, preferring first: Int, fallback: Int) async throws -> NetworkAddress {
         // A cluster on loopback shares its machine with other joining nodes, and with other clusters.
         let isShared = Self.address(host: host, port: first)?.isLoopback == true

@@ -52,7 +52,7 @@ struct NodeJoin {
         return cluster
     }
 
-    /// The invitation in `source`, if it is another one for the same node and cluster.
+    /// The invitation in `source`, if it is a different invitation for the same node and cluster.
     private func renewal(of ticket: JoinTicket) throws -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
         let file: InvitationFile = try InvitationFile.read(source)
@@ -61,7 +61,7 @@ struct NodeJoin {
         return try directory.configuration().nodeName == file.cluster.name ? file : nil
     }
 
-    /// Returns as a new member with the saved settings. The controller has agreed to do without the old data.
+    /// Rejoins as a new member with the saved settings. The controller has agreed to give up the old data.
     private func renew(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let existing = ExistingDirectory(path: directory.path)
         try existing.check()

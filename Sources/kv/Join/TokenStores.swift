@@ -76,7 +76,7 @@ struct ClusterTokens: TokenStore {
         _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
     }
 
-    /// Waits until the timeout for all processes to apply the change, so that a script can rely on it.
+    /// Waits, up to the timeout, for all processes to apply the change, so that a script can rely on it.
     private func awaitProcesses(_ response: TokensDocument) async throws {
         var document = response
         let deadline = ContinuousClock.now + .milliseconds(target.timeout)
@@ -99,7 +99,7 @@ struct ClusterTokens: TokenStore {
     }
 }
 
-/// Edits `tokens.json`, from which this machine's processes pass the change on to the cluster.
+/// Edits `tokens.json`, from which this machine's processes propagate the change to the cluster.
 private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]

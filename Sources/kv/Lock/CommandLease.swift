@@ -6,7 +6,7 @@ protocol CommandLease: Sendable {
     /// When the command is stopped, unless the lease is renewed first.
     var deadline: ContinuousClock.Instant { get }
     var overdueError: StoreError { get }
-    /// The values of KV_FENCING_TOKEN and KV_LOCK_OWNER; `nil` leaves them as they are.
+    /// The values of `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves them unchanged.
     var fencing: (token: String, owner: String)? { get }
 
     /// Returns the reason when the lease is lost, or `nil` if the task is cancelled.

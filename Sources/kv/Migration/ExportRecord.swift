@@ -6,7 +6,7 @@ import KVSystem
 struct ExportRecord {
     enum Format { case kv, etcd, consul }
 
-    /// The longest TTL that the HTTP API accepts, less a day for differences between clocks.
+    /// The longest TTL that the HTTP API accepts, minus a day for clock skew.
     private static let longestTTLMilliseconds: UInt64 = (100 * 365 - 1) * 86_400_000
 
     private var format: Format?

@@ -3,7 +3,7 @@ struct ImportOutcome: Sendable {
     var written = 0
     var present = 0
     var expired = 0
-    /// The quoted keys that exist with another value.
+    /// The quoted keys that exist with a different value.
     var different: [String] = []
     var failures: [String] = []
 }

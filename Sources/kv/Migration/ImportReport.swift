@@ -19,7 +19,7 @@ final class ImportReport {
 
     init(isDryRun: Bool) { self.isDryRun = isDryRun }
 
-    /// A key on one line. It may be invalid or of any length.
+    /// Quotes a key on one line. The key may be invalid or of any length.
     static func quoted(_ key: [UInt8]) -> String {
         let start = key.prefix(2 * Key.maximumLength)
         let text =

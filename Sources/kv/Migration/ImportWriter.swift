@@ -43,8 +43,8 @@ struct ImportWriter: Sendable {
     /// Whether single entries are sent with their expiry times instead of TTLs.
     var isExpiryExact = false
 
-    /// Whether a stored expiry time is the one that a restore has written or would write. A TTL is shifted by the
-    /// difference between the clocks, so then only its presence is compared.
+    /// Whether a stored expiry time is the one that a restore has written or would write. Clock skew shifts an expiry
+    /// that is sent as a TTL, so in that case only its presence is compared.
     static func isRestored(_ saved: UInt64, as stored: UInt64, isExact: Bool) -> Bool {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
@@ -67,7 +67,7 @@ struct ImportWriter: Sendable {
     private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
         let deadline = ContinuousClock.now + purpose.retryTimeout
         var writes = all
-        // Without a first read, a rewrite could not tell an old value from one that followed its own attempt.
+        // Without an initial read, a rewrite could not distinguish an old value from one written after its own attempt.
         var needsRead = isDryRun || rewrites
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
@@ -85,7 +85,7 @@ struct ImportWriter: Sendable {
         try await isolate(writes, "another client keeps changing it", &outcome)
     }
 
-    /// Moves the entries that need no write from `writes` to `outcome`, and sends the others.
+    /// Moves the entries that need no write from `writes` to `outcome`, and sends the rest.
     private func attempt(
         _ writes: inout [Write], needsRead: Bool, _ outcome: inout ImportOutcome
     ) async throws -> Attempt {
@@ -120,7 +120,7 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// Writes the entries separately, so that one that fails does not affect the others.
+    /// Writes the entries separately, so that one failing entry does not affect the rest.
     private func isolate(_ writes: [Write], _ reason: String, _ outcome: inout ImportOutcome) async throws {
         guard writes.count > 1 else {
             return outcome.failures += writes.map { "\(ImportReport.quoted($0.entry.key.bytes)): \(reason)" }
@@ -133,7 +133,7 @@ struct ImportWriter: Sendable {
         var needed: [Write] = []
         for (var write, stored) in zip(writes, try await read(writes)) {
             if rewrites, write.isInDoubt, write.isOutdated(by: stored) {
-                // The change is this writer's own, or may have followed it and must be kept.
+                // The change is either this writer's own, or may have come after its write and must be kept.
                 if stored?.value == write.entry.value {
                     outcome.written += 1
                 } else {

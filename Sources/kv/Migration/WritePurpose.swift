@@ -6,10 +6,10 @@ enum WritePurpose {
     /// Overwriting also rewrites equal values, which gives them new versions.
     case restoring
 
-    /// How long a restore waits for disk space. Its deletes free theirs within a few flushes.
+    /// How long a restore waits for disk space. Its own deletes free their space within a few flushes.
     static let spaceTimeout = Duration.seconds(12)
 
-    /// Makes a rejection for lack of space the final failure of a restore.
+    /// Turns a rejection for lack of space into a permanent failure of the restore.
     static func lackOfSpace(_ rejection: CommandFailure, _ effect: String) -> CommandFailure {
         var failure: CommandFailure = rejection
         failure.isTransient = false

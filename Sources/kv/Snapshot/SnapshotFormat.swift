@@ -1,15 +1,16 @@
 public import KVProtocols
 
-/// The bytes of a snapshot: the same whatever engine or cluster the records come from, written and read as a stream.
+/// The snapshot file format. It does not depend on the backend or cluster that the records come from, and is written
+/// and read as a stream.
 ///
 ///     snapshot  "KVSNAP1\n", frames
 ///     frame     u8 kind, u32 length, payload, u32 CRC32C over the frame's number (u64), kind, length and payload
 ///     head      kind 1, the first frame: JSON of `SnapshotHead`
-///     records   kind 2: (u16 length of key, key, record header (38), value)*; a record's own checksum goes with it
+///     records   kind 2: (u16 length of key, key, record header (38), value)*; each record keeps its own checksum
 ///     end       kind 3, the last frame: JSON of `SnapshotEnd`; nothing follows
 ///
-/// Integers are little-endian. Missing or reordered frames are detected, as their numbers are in the checksums, and a
-/// snapshot without its end is incomplete.
+/// Integers are little-endian. Missing or reordered frames are detected, because each checksum covers its frame's
+/// number. A snapshot without its end frame is incomplete.
 enum SnapshotFormat {
     static let magic = Array("KVSNAP1\n".utf8)
     static let version = 1
@@ -41,24 +42,24 @@ enum SnapshotFormat {
     }
 }
 
-/// The description at the beginning of a snapshot.
+/// The header at the beginning of a snapshot.
 public struct SnapshotHead: Hashable, Sendable, Codable {
     public enum Source: String, Hashable, Sendable, Codable {
         /// Committed values from the leaders: see `isPointInTime`.
         case cluster
         /// The content of one running node.
         case node
-        /// The content of a stopped node's folder, tombstones included.
+        /// The content of a stopped node's data directory, including tombstones.
         case folder
     }
 
     public var format = SnapshotFormat.version
     public var source: Source
-    /// The name of the cluster or the node, for people.
+    /// The display name of the cluster or the node.
     public var name: String
     /// Milliseconds since 1970.
     public var createdAt: UInt64
-    /// The prefix of the keys; empty for all.
+    /// The prefix of the saved keys; empty if all keys were saved.
     public var prefix: String
     /// Whether each partition was read at a single moment. Older releases neither write nor read the optional fields.
     public var isPointInTime: Bool?
@@ -83,13 +84,13 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
 
 /// The summary at the end of a snapshot, which counts everything before it.
 public struct SnapshotEnd: Hashable, Sendable, Codable {
-    /// Tombstones included.
+    /// The number of records, including tombstones.
     public var records: UInt64 = 0
     public var tombstones: UInt64 = 0
-    /// The length of all keys and values.
+    /// The total length of all keys and values.
     public var bytes: UInt64 = 0
-    /// A checksum of keys and values alone, in any order: snapshots with the same content have the same one, whatever
-    /// their versions.
+    /// An order-independent checksum of only the keys and values. Snapshots with the same content have the same
+    /// checksum, regardless of their versions.
     public var content: UInt64 = 0
 
     public init() {}

@@ -1,19 +1,19 @@
 internal import FoundationEssentials
 internal import KVProtocols
 
-/// Reads a snapshot from the bytes that `read` returns, and verifies everything: every frame, every record, and finally
-/// the counts. For one thread. Memory: one frame. No input, however malformed, ends the process.
+/// Reads a snapshot from the bytes that `read` returns, and verifies every frame, every record, and finally the counts.
+/// Not thread-safe. Holds one frame in memory. No input, however malformed, crashes the process.
 public struct SnapshotReader {
     public let head: SnapshotHead
     private let source: Source
     private var number: UInt64 = 1
     private var counts = SnapshotEnd()
-    /// The summary at the snapshot's end; `nil` until it was reached and verified.
+    /// The summary at the snapshot's end; `nil` until it has been reached and verified.
     public private(set) var end: SnapshotEnd?
 
     /// Reads the head.
     /// - Parameter read: returns up to this number of bytes, and none only at the end.
-    /// - Throws: `SnapshotError` when it is not a snapshot of a known format; the errors of `read`.
+    /// - Throws: `SnapshotError` if the input is not a snapshot in a known format; the errors of `read`.
     public init(read: @escaping (Int) throws -> [UInt8]) throws {
         source = Source(read: read)
         guard try source.exactly(SnapshotFormat.magic.count) == SnapshotFormat.magic else {
@@ -33,8 +33,8 @@ public struct SnapshotReader {
         }
     }
 
-    /// The next records; `nil` at the end, after everything was verified.
-    /// - Throws: `SnapshotError` for damaged bytes; the errors of `read`.
+    /// Returns the next records; `nil` at the end, after everything has been verified.
+    /// - Throws: `SnapshotError` for corrupt data; the errors of `read`.
     public mutating func next() throws -> [SnapshotRecord]? {
         guard end == nil else { return nil }
         let (kind, payload) = try source.frame(number)

@@ -1,10 +1,9 @@
 internal import FoundationEssentials
 public import KVProtocols
 
-/// Writes a snapshot, frame by frame, through `write`. For one thread. Memory: one frame.
+/// Writes a snapshot, frame by frame, through `write`. Not thread-safe. Holds one frame in memory.
 ///
-/// The caller is responsible for durability: a snapshot is valid once `finish` has returned and its bytes are on a
-/// disk.
+/// The caller is responsible for durability: a snapshot is valid once `finish` has returned and its bytes are on disk.
 public struct SnapshotWriter {
     private let write: ([UInt8]) throws -> Void
     private var number: UInt64 = 0

@@ -11,7 +11,7 @@ package enum VersionFloor {
     private static let limit: UInt64 = 1 << 61
 
     /// - Parameters:
-    ///   - counter: the highest that the original is known to have used.
+    ///   - counter: the highest counter that the original is known to have used.
     ///   - now: milliseconds since 1970. The result exceeds the original's counters even if the clock is wrong.
     /// - Returns: `nil` if no generation is left.
     package static func above(_ counter: UInt64, now: UInt64) -> UInt64? {

@@ -6,9 +6,9 @@ import KVProtocols
 /// Writes, reads and deletes a small and a large value through each node, as a client on this machine would.
 struct ClusterProbe: Sendable {
     private static let smallBytes: Int = 16
-    /// Many packets, and more than one piece of a peer link.
+    /// Large enough for many packets, and for more than one piece on a peer link.
     private static let largeBytes: Int = 256 << 10
-    /// Removes a key whose delete fails. It exceeds the longest timeout of a write and a read together.
+    /// The TTL removes a key whose delete fails. It exceeds the longest timeouts of a write and a read combined.
     private static let ttlSeconds: Int = 180
 
     let map: MapDocument
@@ -16,7 +16,7 @@ struct ClusterProbe: Sendable {
     /// Provides the scheme and the credentials.
     let server: Endpoint
 
-    /// - Throws: if the token may not write, which says nothing about the nodes.
+    /// - Throws: if the token may not write, because that is not a problem of the nodes.
     func run() async throws -> ProbeReport {
         try await withThrowingTaskGroup(of: ProbeReport.Row.self) { group in
             for node in map.nodes {
@@ -84,7 +84,7 @@ struct ClusterProbe: Sendable {
         return (candidates.first { led.contains(Int($0.partition(of: count).rawValue)) } ?? draw()).description
     }
 
-    /// They cannot be compressed on the way.
+    /// Random bytes cannot be compressed in transit.
     private static func randomBytes(_ count: Int) -> [UInt8] {
         var generator = SplitMix64(seed: .random(in: 0 ... .max))
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }

@@ -2,7 +2,7 @@ import KVClient
 import KVDocuments
 import KVServer
 
-/// What the nodes among a command's endpoints report about themselves, for when no controller responds.
+/// The health that each node among a command's endpoints reports for itself. Used when no controller responds.
 enum NodeViews {
     /// Empty if no node responds within a second.
     static func lines(for target: TargetOptions) async -> [String] {

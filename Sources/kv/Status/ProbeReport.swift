@@ -3,7 +3,7 @@ import KVServer
 
 /// The results of `kv status --probe`.
 struct ProbeReport: Sendable {
-    /// It has either a time or an error.
+    /// A step has either a duration or an error.
     struct Step: Encodable, Sendable {
         var milliseconds: Double?
         var error: String?

@@ -3,7 +3,7 @@ import KVDocuments
 import KVServer
 
 extension AdviceDocument {
-    /// The sentence, and each command on a line of its own that can be pasted into a shell.
+    /// The advice text, followed by each command on its own line, ready to paste into a shell.
     func lines(for target: TargetOptions) -> [String] {
         let commands: [String] = commands.map { command in
             "    " + (command.machine.map { "\(command.run)    # on the machine of \($0)" } ?? target.aim(command.run))
@@ -13,13 +13,14 @@ extension AdviceDocument {
 }
 
 extension TargetOptions {
-    /// Adds `--url` to a client command if this command had it. Otherwise that one could reach another cluster.
+    /// Adds `--url` to a suggested command if the current command had it. Otherwise the suggested command could reach a
+    /// different cluster.
     func aim(_ command: String) -> String {
         guard let url, !command.contains(" --url ") else { return command }
         return "\(command) --url \(Wording.shellWord(url))"
     }
 
-    /// The same for each `kv recover` that a server's error has between backticks.
+    /// Adds `--url` to each `kv recover` command that a server's error quotes in backticks.
     func aim(_ failure: CommandFailure) -> CommandFailure {
         var aimed: CommandFailure = failure
         aimed.message = failure.message.split(separator: "`", omittingEmptySubsequences: false).enumerated()

@@ -11,7 +11,7 @@ import KVSnapshot
 import KVSystem
 import KVTransport
 
-/// Why a command failed, for people and for scripts.
+/// Why a command failed: a message for users and an exit code for scripts.
 struct CommandFailure: Error, Hashable {
     enum Code: Int32, Hashable {
         case error = 1
@@ -26,8 +26,8 @@ struct CommandFailure: Error, Hashable {
     var code: Code
     /// Empty when everything was already printed.
     var message: String
-    /// Whether the same request may succeed in a moment: no server answered, or it refused for now. This does not mean
-    /// that a write had no effect; the code tells that.
+    /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily.
+    /// This does not mean that a write had no effect; `code` shows that.
     var isTransient = false
     /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may it be resent.
     var hadNoEffect = false
@@ -60,7 +60,7 @@ struct CommandFailure: Error, Hashable {
         problemCode = failures.lazy.compactMap(\.problemCode).first
     }
 
-    /// `nil` for errors that the argument parser handles: wrong usage, help, and exit codes.
+    /// `nil` for errors that the argument parser handles: usage errors, help, and exit codes.
     init?(_ error: any Error) {
         switch error {
         case let failure as CommandFailure: self = failure

@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVBackends
 import KVConfiguration
 
-/// The choice of a configuration, for every command that reads one.
+/// Selects the configuration, for every command that reads one.
 struct ConfigurationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -17,7 +17,7 @@ struct ConfigurationOptions: ParsableArguments {
         "KV_URL", "KV_CA", "KV_TOKEN", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
     ]
 
-    /// The values from flags and environment, without those of the file.
+    /// The values from flags and the environment, without those from the file.
     func overrides() -> Overrides {
         Overrides(environment: ProcessInfo.processInfo.environment, alsoKnown: ConfigurationOptions.clientVariables)
     }
@@ -25,8 +25,8 @@ struct ConfigurationOptions: ParsableArguments {
     /// The path to read, if there is any.
     func path(_ overrides: Overrides) -> String? { config ?? overrides.file }
 
-    /// Reads and validates the file, or the default configuration without one.
-    /// - Throws: `ConfigurationProblems`, all at once.
+    /// Reads and validates the file, or the default configuration if there is no file.
+    /// - Throws: `ConfigurationProblems`, which lists all problems together.
     func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
         let (text, source) = try read(overrides, warns: warns)
         return try ClusterConfiguration.load(
@@ -48,7 +48,7 @@ struct ConfigurationOptions: ParsableArguments {
     }
 }
 
-/// The options that both kinds of server have.
+/// The options that nodes and the controller share.
 struct ServerOptions: ParsableArguments {
     @OptionGroup var configuration: ConfigurationOptions
 

@@ -9,11 +9,12 @@ enum Heap {
     private static let variable: String = "GLIBC_TUNABLES"
     private static let settings: [String] = [
         "hugetlb=1",
-        // glibc advises a thread's arena only when it creates it, so all of its 64 MiB must be mapped at once.
+        // glibc calls `madvise` on a thread's arena only when it creates it, so all 64 MiB must be mapped up front.
         "top_pad=\(64 << 20)",
         // Each arena takes at least one huge page.
         "arena_max=4",
-        // A turn of the core allocates and frees in bursts, which the default of 7 chunks per size cannot absorb.
+        // Each iteration of the core's event loop allocates and frees in bursts, which the default of 7 chunks per size
+        // cannot absorb.
         "tcache_count=256",
     ]
 
@@ -29,7 +30,8 @@ enum Heap {
         return getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0 && limit.rlim_cur < 1 << 30
     }
 
-    /// Returns if the process is not a server, or has settings of the allocator already: ours, or the user's.
+    /// Returns without restarting if the process is not a server, or already has allocator settings: ours or the
+    /// user's.
     static func restartIfUntuned(_ arguments: some Collection<String>) {
         let given: [Substring] = getenv(variable).map { String(cString: $0).split(separator: ":") } ?? []
         guard ["node", "controller"].contains(arguments.first),
@@ -37,7 +39,7 @@ enum Heap {
             legacyVariables.allSatisfy({ getenv($0) == nil }), !hasDataLimit
         else { return }
         setenv(variable, (given.map(String.init) + settings.map { "glibc.malloc.\($0)" }).joined(separator: ":"), 1)
-        // If this fails, the server works as well with the heap that it has.
+        // If this fails, the server still works with its current heap.
         kv_execute_again()
     }
 }

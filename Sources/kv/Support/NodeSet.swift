@@ -5,7 +5,7 @@ import KVServer
 /// The nodes `NAME-0` to `NAME-(count - 1)`, which should be the only members with such names.
 struct NodeSet {
     static let maximumCount: Int = 256
-    /// A pod can wait long for a machine or a volume.
+    /// A pod can wait a long time for a machine or a volume.
     private static let invitationSeconds: Int = 30 * 86_400
 
     let name: String

@@ -5,7 +5,7 @@ import KVServer
 enum Output {
     static let isTerminal = Terminal.Stream.output.isTerminal
 
-    /// Prints text for people to standard output.
+    /// Prints human-readable text to standard output.
     static func line(_ text: String) { Terminal.print(escaped(text)) }
 
     /// Prints a message to standard error.

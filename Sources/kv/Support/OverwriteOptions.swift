@@ -3,7 +3,8 @@ import FoundationEssentials
 import Glibc
 import KVEssentials
 
-/// `--force`, for commands that scripts repeat with one file name. They replace their own earlier output without it.
+/// `--force`, for commands that scripts repeat with the same file name. These commands replace their own earlier output
+/// without the flag.
 struct OverwriteOptions: ParsableArguments {
     private static let maximumLength: Int = 4 << 20
 

@@ -29,13 +29,14 @@ extension RedundancyDocument {
 }
 
 extension HealthDocument {
-    /// The policy, and what the cluster survives now. Empty for an older release, and without a map.
+    /// The policy, and the failures that the cluster can currently survive. Empty for an older release, and without a
+    /// map.
     var policyLines: [String] {
         guard let policy, let unavailable, let redundancy else { return [] }
         let state: String =
             unavailable.writes > 0 || unavailable.reads > 0
             ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
-            // The margin counts nodes that a new controller has not heard from yet.
+            // The margin includes nodes that have not yet sent a heartbeat to a new controller.
             : verdict == .starting ? "the margin is not known yet" : "survives \(redundancy.failuresText)"
         return [
             "policy: \(policy.text)",
@@ -45,7 +46,7 @@ extension HealthDocument {
 }
 
 extension ClusterConfiguration {
-    /// What the policy means for a cluster that is created from this configuration.
+    /// Describes the policy's effect on a cluster that is created from this configuration.
     var policyOutlook: [String] {
         guard
             let redundancy = PolicyForecast.redundancy(

@@ -1,10 +1,10 @@
 import KVServer
 
-/// Shows the progress of long work as a line on standard error that is redrawn in place; shows nothing if standard
-/// error is no terminal. For one thread.
+/// Shows the progress of a long operation as a line on standard error that is redrawn in place. Shows nothing if
+/// standard error is not a terminal. Not thread-safe.
 final class ProgressBar {
     private static let width = 30
-    /// The interval of updates.
+    /// The minimum time between updates within a stage.
     private static let interval = Duration.milliseconds(100)
 
     private let isShown = Terminal.Stream.error.isTerminal

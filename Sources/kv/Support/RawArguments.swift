@@ -3,14 +3,14 @@ import CArguments
 import Glibc
 import KVServer
 
-/// Arguments that are not UTF-8, such as the names of old files. Swift replaces their invalid bytes, which would change
-/// values and make two keys one.
+/// Preserves arguments that are not UTF-8, such as the names of old files. Swift replaces their invalid bytes, which
+/// would change values and make distinct keys collide.
 enum RawArguments {
     private static let typed: [[UInt8]] = (0..<kv_argument_count()).compactMap { index in
         kv_argument(index).map { Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))) }
     }
 
-    /// The arguments as text, the program's name first. Invalid UTF-8 has replacement characters.
+    /// The arguments as text, starting with the binary's name. Invalid UTF-8 becomes replacement characters.
     static let all: [String] = typed.map { String(decoding: $0, as: UTF8.self) }
 
     /// The original bytes of invalid arguments, by their text with replacement characters.
@@ -22,7 +22,7 @@ enum RawArguments {
     static func bytes(of argument: String) -> [UInt8] { invalid[argument] ?? Array(argument.utf8) }
 
     /// Only values may contain arbitrary bytes.
-    /// - Throws: `ValidationError` when another argument is no UTF-8.
+    /// - Throws: `ValidationError` if any other argument is not valid UTF-8.
     static func check(_ command: any ParsableCommand) throws {
         let value = (command as? Put)?.value
         guard let wrong = invalid.keys.first(where: { $0 != value || (command as? Put)?.key == $0 }) else { return }

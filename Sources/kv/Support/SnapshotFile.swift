@@ -47,7 +47,7 @@ struct SnapshotInput {
     }
 }
 
-/// The target of a snapshot: a file that gets its name only when it is complete and durable.
+/// The destination of a snapshot. A file gets its final name only when it is complete and durable.
 struct SnapshotOutput {
     /// `nil` for a stream.
     private let file: FileReplacement?
@@ -94,7 +94,7 @@ struct SnapshotOutput {
         do throws(StorageError) { try file.append(bytes) } catch { throw SnapshotOutput.failure(error) }
     }
 
-    /// Makes the file durable and gives it its name.
+    /// Makes the file durable and gives it its final name.
     func finish() throws(CommandFailure) {
         do throws(StorageError) { try file?.commit() } catch { throw SnapshotOutput.failure(error) }
     }

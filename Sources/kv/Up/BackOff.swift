@@ -1,4 +1,4 @@
-/// The delay before a process is restarted. It doubles each time, and is reset after the process ran for a while.
+/// The delay before a process is restarted. It doubles each time, and is reset once the process has run for a while.
 struct BackOff {
     static let shortest = Duration.milliseconds(250)
     static let longest = Duration.seconds(10)

@@ -5,13 +5,13 @@ import KVServer
 import KVSystem
 import Synchronization
 
-/// A child process that runs this program.
+/// A child process that runs this binary.
 ///
-/// Its standard input is a pipe whose other end only this process holds: when this process ends in any way, the child
-/// sees the end of its input and stops cleanly. It leads a process group of its own, so that Ctrl-C in the terminal
-/// reaches only this process, which then stops its children in order.
+/// Its standard input is a pipe whose other end only this process holds. However this process exits, the child sees end
+/// of file and stops cleanly. The child leads its own process group, so that Ctrl-C in the terminal reaches only this
+/// process, which then stops its children in order.
 final class ChildProcess: Sendable {
-    /// How a process ended.
+    /// How a process exited.
     enum Ending: Hashable, Sendable, CustomStringConvertible {
         case status(Int32)
         case signal(Int32)
@@ -25,7 +25,7 @@ final class ChildProcess: Sendable {
     }
 
     private struct State {
-        /// `nil` once the process was waited for, as its number may then belong to another one.
+        /// `nil` once the process has been reaped, because its PID may then be reused.
         var process: pid_t?
         var input: Int32
         var ending: Ending?
@@ -36,9 +36,9 @@ final class ChildProcess: Sendable {
     private let state: Mutex<State>
 
     /// Starts `executable` with `arguments`.
-    /// - Parameter onLine: called with every line of the child's standard error and output, on a thread of its own, in
-    ///   order.
-    /// - Throws: `CommandFailure` when the system can't create a process, thread or pipe.
+    /// - Parameter onLine: called in order, on a dedicated thread, with every line of the child's standard error and
+    ///   output.
+    /// - Throws: `CommandFailure` if the system cannot create a process, thread or pipe.
     init(
         executable: String, arguments: [String], environment: [String: String] = ProcessInfo.processInfo.environment,
         onLine: @escaping @Sendable (Substring) -> Void
@@ -59,7 +59,7 @@ final class ChildProcess: Sendable {
                 reap()
             }
         } catch {
-            // Without a thread the child's output would not be read, and its end not noticed.
+            // Without a thread, the child's output would not be read and its exit would not be noticed.
             destroy()
             close(output)
             reap()
@@ -67,7 +67,7 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits until the process has ended.
+    /// Waits until the process has exited.
     var ending: Ending {
         get async {
             await withCheckedContinuation { continuation in
@@ -83,7 +83,7 @@ final class ChildProcess: Sendable {
     /// `nil` until the process has exited and all its output was delivered.
     var knownEnding: Ending? { state.locked { $0.ending } }
 
-    /// Asks the process to stop cleanly. Harmless when repeated, or after its end.
+    /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
     func stop() {
         state.locked { state in
             if state.input >= 0 { close(state.input) }

@@ -2,8 +2,8 @@ import KVConfiguration
 import KVServer
 import ServiceLifecycle
 
-/// Runs the processes of a cluster: starts the controller, then the nodes; restarts those that die; stops the nodes,
-/// then the controller.
+/// Runs the processes of a cluster. It starts the controller and then the nodes, restarts processes that die, and stops
+/// the nodes before the controller.
 final class ClusterSupervisor: Service {
     typealias Member = ProcessKeeper.Member
 
@@ -40,19 +40,19 @@ final class ClusterSupervisor: Service {
         watcher = try ClusterWatcher(cluster: cluster, processes: processes)
     }
 
-    /// The path of a file next to a data folder.
+    /// The path of a file next to a data directory.
     static func beside(_ folder: String, _ suffix: String) -> String {
         var path = folder[...]
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         return path + suffix
     }
 
-    /// Runs until told to stop.
-    /// - Throws: `CommandFailure` when a process could not start before the cluster was healthy for the first time.
+    /// Runs until shutdown is requested.
+    /// - Throws: `CommandFailure` if a process fails to start before the cluster has been healthy for the first time.
     func run() async throws {
         try await cancelWhenGracefulShutdown { [self] in
             guard let controller else { return try await runNodes() }
-            // The stream ends when no node runs any more: only then is the controller told to stop.
+            // The stream ends when all nodes have exited. Only then is the controller stopped.
             let (nodesGone, gate) = AsyncStream<Never>.makeStream()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in
@@ -77,7 +77,7 @@ final class ClusterSupervisor: Service {
     }
 
     /// Keeps one process running until cancelled.
-    /// - Parameter mayStop: returns when the process may be told to stop.
+    /// - Parameter mayStop: returns when the process may be stopped.
     private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
         let keeper = ProcessKeeper(
             member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },

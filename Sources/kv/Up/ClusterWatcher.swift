@@ -4,7 +4,7 @@ import KVHTTP
 import KVServer
 import Synchronization
 
-/// Reports the state of the cluster to the person at the terminal: once when it is healthy, and every event after that.
+/// Reports the cluster's state on the terminal: once when it becomes healthy, and every event after that.
 final class ClusterWatcher: Sendable {
     private static let interval = Duration.seconds(1)
     private static let startInterval = Duration.milliseconds(100)
@@ -27,10 +27,10 @@ final class ClusterWatcher: Sendable {
         }
     }
 
-    /// Whether the cluster was healthy at any time.
+    /// Whether the cluster has ever been healthy.
     var wasHealthy: Bool { healthy.load(ordering: .relaxed) }
 
-    /// - Returns: `false` when cancelled before the controller answered.
+    /// - Returns: `false` if cancelled before the controller responded.
     func waitForController() async -> Bool {
         while !Task.isCancelled {
             if await answer("/livez", as: Empty.self) != nil { return true }
@@ -100,7 +100,7 @@ final class ClusterWatcher: Sendable {
         Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
     }
 
-    /// The document at `path`; `nil` when the controller has none at the moment, which may change.
+    /// The document at `path`; `nil` if the controller cannot provide it right now.
     private func answer<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
         for server in servers {
             do { return try await server.document(path, as: type) } catch { continue }

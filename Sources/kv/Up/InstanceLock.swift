@@ -1,12 +1,12 @@
 import KVProtocols
 import KVSystem
 
-/// Prevents a second `kv up` for the same cluster. Held until this object is released, or the process ends.
+/// Prevents a second `kv up` for the same cluster. Held until this object is released or the process exits.
 final class InstanceLock {
     private let lock: FileLock
 
-    /// - Parameter path: a file that is created beside the controller's data folder and holds the process's number.
-    /// - Throws: `CommandFailure` that names the process which holds it.
+    /// - Parameter path: a file that is created next to the controller's data directory and holds the process ID.
+    /// - Throws: `CommandFailure` that names the process holding the lock.
     init(path: String) throws(CommandFailure) {
         try LogFile.createParents(of: path)
         do throws(StorageError) {

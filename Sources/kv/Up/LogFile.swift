@@ -1,8 +1,8 @@
 import Glibc
 import KVServer
 
-/// The log of one process, beside its data folder: `data/worker1.log` for `data/worker1`. At 16 MiB it becomes
-/// `data/worker1.log.1`, and a new one begins: two files at most.
+/// The log of one process, next to its data directory: `data/worker1.log` for `data/worker1`. At 16 MiB it is rotated
+/// to `data/worker1.log.1`, so there are at most two files.
 ///
 /// Used by one thread at a time.
 final class LogFile {
@@ -12,12 +12,12 @@ final class LogFile {
     private var descriptor: Int32 = -1
     private var length = 0
 
-    /// Creates missing folders.
-    /// - Throws: `CommandFailure` when the file can't be written.
+    /// Creates missing directories.
+    /// - Throws: `CommandFailure` if the file cannot be written.
     init(path: String) throws(CommandFailure) {
         self.path = path
         try LogFile.createParents(of: path)
-        // A full disk doesn't prevent the start: the log begins once there is room.
+        // A full disk does not prevent startup. Logging begins once there is free space.
         guard open() || errno == ENOSPC || errno == EDQUOT else {
             throw CommandFailure(.error, "cannot write the log file \(path): \(String(cString: strerror(errno)))")
         }
@@ -25,7 +25,7 @@ final class LogFile {
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
-    /// Adds a line. On a full disk it is lost, because logs are less important than data.
+    /// Appends a line. On a full disk the line is dropped, because logs are less important than data.
     func append(_ line: some StringProtocol) {
         let bytes = Array(line.utf8) + [UInt8(ascii: "\n")]
         if length + bytes.count > LogFile.maximumLength { rotate() }

@@ -9,7 +9,7 @@ struct ProcessKeeper: Sendable {
     /// The time that a process has to stop before it is killed.
     static let stopTimeout = Duration.seconds(20)
 
-    /// One process: its name for people, its command, and its log file.
+    /// One process: its display name, its arguments and its log file.
     struct Member: Hashable {
         var name: String
         var arguments: [String]
@@ -18,19 +18,19 @@ struct ProcessKeeper: Sendable {
 
     let member: Member
     let executable: String
-    /// Whether it is restarted after a failure.
+    /// Whether the process is restarted after a failure.
     let restarts: Bool
-    /// Whether the cluster was healthy at any time. Until then a process that can't run ends the whole command, because
-    /// the configuration is most likely wrong.
+    /// Whether the cluster has ever been healthy. Until then, a process that cannot run fails the whole command,
+    /// because the configuration is most likely wrong.
     let wasHealthy: @Sendable () -> Bool
     /// Prints a line about the process, or from it, to the terminal.
     let show: @Sendable (String) -> Void
     /// Receives the ID of each new process, and `nil` when it has exited.
     var note: @Sendable (pid_t?) -> Void = { _ in }
 
-    /// Keeps it running until cancelled; then returns when it has stopped.
-    /// - Parameter mayStop: returns when the process may be told to stop.
-    /// - Throws: `CommandFailure` when its log can't be written, or it could not run before the cluster was healthy.
+    /// Keeps the process running until cancelled, and then returns once it has stopped.
+    /// - Parameter mayStop: returns when the process may be stopped.
+    /// - Throws: `CommandFailure` if its log cannot be written, or if it fails before the cluster has been healthy.
     func run(mayStop: @escaping @Sendable () async -> Void) async throws(CommandFailure) {
         let log = Mutex(try LogFile(path: member.logPath))
         var backOff = BackOff()
@@ -54,8 +54,8 @@ struct ProcessKeeper: Sendable {
                 }
                 trouble = "\(ending)"
             } catch {
-                // Once the cluster works, an error of one process does not stop the others: it may pass in a moment,
-                // when there are resources again or the program's file has been replaced.
+                // Once the cluster has been healthy, an error in one process does not stop the rest. The error may be
+                // temporary: resources may become available, or the binary may be in the middle of being replaced.
                 guard wasHealthy() else { throw error }
                 trouble = error.message
             }
@@ -67,7 +67,7 @@ struct ProcessKeeper: Sendable {
     }
 
     private func showStop(_ ending: ChildProcess.Ending) {
-        // A process that is not up yet is ended by the signal alone, as it has nothing to stop.
+        // A process that is still starting has nothing to shut down, so the signal simply terminates it.
         guard ending != .status(0), ending != .signal(SIGTERM) else { return }
         show("did not stop cleanly: it \(ending)")
     }

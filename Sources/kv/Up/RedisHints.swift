@@ -1,6 +1,6 @@
 import KVConfiguration
 
-/// Tells the user how to reach the Redis databases of a configuration.
+/// Describes how to reach the Redis databases of a configuration.
 enum RedisHints {
     /// The listeners of each database, in the order of the file.
     static func databases(of cluster: ClusterConfiguration) -> [(name: String, listeners: [RedisConfiguration])] {

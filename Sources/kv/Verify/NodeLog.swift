@@ -3,7 +3,7 @@ import KVServer
 import Logging
 import Synchronization
 
-/// The output of the node of `kv backend verify`, across its restarts. For any thread.
+/// The output of the node that `kv backend verify` runs, across its restarts. Thread-safe.
 final class NodeLog: Sendable {
     private static let keptLines = 10
     private static let longestLine = 600

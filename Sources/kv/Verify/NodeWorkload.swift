@@ -1,6 +1,6 @@
 import KVClient
 
-/// The writes of the node case in rounds, and the content that each round leaves.
+/// The rounds of writes of `NodeCase`, and the expected content after each round.
 struct NodeWorkload: Sendable {
     private static let keysPerRound = 100
     private static let largeKey = "large"

@@ -7,14 +7,14 @@ import KVServer
 
 /// A cluster of one node with an embedded controller, which runs as a child process on loopback.
 final class TrialNode {
-    /// The limit of each step. Only a node that hangs should reach it.
+    /// The time limit of each step. Only a node that hangs should reach it.
     static let limit = Duration.seconds(120)
 
     let log = NodeLog()
     let probe: NodeProbe
     private let ports: [ReservedPort]
     private let configurationPath: String
-    /// `nil` before the start and after an exit that was asked for.
+    /// `nil` before the start and after a requested exit.
     private var child: ChildProcess?
 
     /// - Parameter directory: an existing directory for the configuration and the data.
@@ -78,7 +78,7 @@ final class TrialNode {
     }
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
-    /// - Returns: how the node exited, if that was not this call's doing.
+    /// - Returns: how the node exited, unless this call caused the exit.
     func discard() async throws -> ChildProcess.Ending? {
         child?.destroy()
         let ending = try await awaitExit()

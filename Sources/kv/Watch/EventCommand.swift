@@ -9,7 +9,7 @@ import KVSystem
 struct EventCommand: Sendable {
     let script: String
 
-    /// Runs the command to its end, and prints a warning if it fails.
+    /// Runs the command to completion, and prints a warning if it fails.
     /// - Parameter change: `nil` for a reset.
     func run(after change: Change?) async throws {
         let variables = [

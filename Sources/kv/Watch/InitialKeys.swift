@@ -6,7 +6,7 @@ import KVServer
 
 /// The current keys for `kv watch --initial`.
 struct InitialKeys {
-    /// Bounds the memory for versions. Further keys may be followed by an older event.
+    /// Bounds the memory for versions. Keys beyond this limit may be followed by an older event.
     private static let maximumVersions = 1_000_000
 
     private let reader: KeyReader

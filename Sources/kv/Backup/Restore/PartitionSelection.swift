@@ -8,7 +8,7 @@ struct PartitionSelection {
 
     /// - Parameters:
     ///   - text: numbers and ranges, as in `0-3,7`.
-    ///   - count: the number of partitions in the target; `nil` if its release cannot tell.
+    ///   - count: the number of partitions in the target; `nil` if its release does not report it.
     init(_ text: String, of count: Int?) throws(CommandFailure) {
         guard let count else {
             throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")

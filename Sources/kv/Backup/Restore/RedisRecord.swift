@@ -9,22 +9,23 @@ struct RedisRecord {
     enum Role {
         case root
         case deduplication
-        /// A page, a reclaim task, a part of a write set or a head with pages. It fits only the other records of the
-        /// same moment.
+        /// A page, a reclaim task, a part of a write set or a head with pages. It is consistent only with other records
+        /// from the same point in time.
         case structure
-        /// A script, or a key that is one record.
+        /// A script, or a key that is stored as a single record.
         case value
     }
 
     /// `{NAME}`.
     let database: String
     let role: Role
-    /// HTTP clients may use keys of the same form, and a plain string does not show who wrote it.
+    /// Whether the record is certain to belong to Redis. HTTP clients may use keys of the same form, and a plain string
+    /// does not show who wrote it.
     let isCertain: Bool
-    /// Only the root leads to the spaces that flushing has created.
+    /// Whether the record is in a space that a flush created. Such spaces are reachable only through the root.
     private let isInLaterSpace: Bool
 
-    /// Whether it means nothing without other records of the database.
+    /// Whether the record is meaningless without other records of the database.
     var isDependent: Bool { isCertain && role == .root || role == .structure || isInLaterSpace }
 
     static func root(of database: String) -> Key { Key(unchecked: Array("\(database)!root".utf8)) }

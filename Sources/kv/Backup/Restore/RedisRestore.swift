@@ -10,7 +10,7 @@ final class RedisRestore {
     private let mode: RestoreMode
     private let job: UInt64
     private let pause: RedisPause
-    /// Those of the snapshot, and with `--replace` also those of the target.
+    /// The snapshot's databases, and with `--replace` also the target's.
     private var databases: [String: SnapshotSurvey.Database]
     private(set) var paused: Set<String> = []
 
@@ -31,8 +31,8 @@ final class RedisRestore {
         databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)
     }
 
-    /// Leaves out the databases that cannot be merged with the snapshot, so that they do not hold up the other keys.
-    /// - Returns: a message for each.
+    /// Skips the databases that cannot be merged with the snapshot, so that they do not block the other keys.
+    /// - Returns: a message for each skipped database.
     func skipConflicts(of source: RestoreSource) async throws -> [String] {
         var messages: [String: String] = [:]
         for name in databases.keys where isWhole(name) {
@@ -122,7 +122,8 @@ final class RedisRestore {
 
     private func isWhole(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
 
-    /// Keys that are one record can be merged like any others. Everything else must be absent or equal.
+    /// Keys that are stored as a single record can be merged like ordinary keys. All other records must be absent or
+    /// equal.
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let cure: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"

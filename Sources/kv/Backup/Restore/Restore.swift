@@ -2,7 +2,7 @@ import FoundationEssentials
 import KVProtocols
 import KVSnapshot
 
-/// What a restore does with the target's keys.
+/// How a restore treats the target's existing keys.
 enum RestoreMode: String {
     case keep
     case overwrite
@@ -10,7 +10,7 @@ enum RestoreMode: String {
     case replace
 }
 
-/// The steps of a restore, in their order.
+/// Runs the steps of a restore in order.
 final class Restore {
     private let source: RestoreSource
     private let target: RestoreTarget
@@ -22,7 +22,7 @@ final class Restore {
     private var skippedDatabases: [String] = []
     private var isReported: Bool = false
 
-    /// - Parameter prefix: of the keys to restore.
+    /// - Parameter prefix: the prefix of the keys to restore.
     init(
         _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8],
         partitions: PartitionSelection? = nil, tokens: SnapshotTokens.Plan
@@ -36,7 +36,7 @@ final class Restore {
         RestoreComparison(target: target, survey: survey, mode: mode, redis: redis)
     }
 
-    /// Makes every check and prints the changes, but writes nothing.
+    /// Runs every check and prints the changes, but writes nothing.
     /// - Returns: the failure that the restore would end with.
     func preview() async throws -> CommandFailure? {
         try source.keep()
@@ -122,7 +122,7 @@ final class Restore {
         try await finish()
     }
 
-    /// The deletes come before the writes, because on a full disk they make the space for those.
+    /// Deletes run before writes, because on a full disk they free the space that the writes need.
     private func deleteAndPause(_ extra: [RestoreTarget.Obsolete]) async throws {
         func delete(_ keys: [RestoreTarget.Obsolete]) async throws {
             try await comparison.delete(keys, counting: &writer.counts.deleted)
@@ -132,7 +132,8 @@ final class Restore {
         try await delete(extra.filter { $0.redisRole != nil && $0.redisRole != .root })
     }
 
-    /// Restores a pipe as it arrives, up to its first Redis record. The checks for those need all that follow.
+    /// Restores from a pipe as the data arrives, up to the first Redis record. Checking Redis records requires the rest
+    /// of the snapshot.
     private func stream(_ floor: inout RestoreFloor) async throws {
         while !source.canRewind, let frame = try source.next() {
             if frame.contains(where: { $0.key.hasPrefix(survey.scope) && RedisRecord(ImportEntry($0)) != nil }) {

@@ -10,7 +10,7 @@ struct RestoreComparison {
     /// `nil` if the snapshot came from a pipe and had no Redis records.
     let redis: RedisRestore?
 
-    /// What a restore would do, the existing keys that differ, and those that `--replace` deletes.
+    /// Returns the planned changes, the existing keys that differ, and the keys that `--replace` deletes.
     func plan() async throws -> (table: Table, different: KeySample, extra: [RestoreTarget.Obsolete]) {
         var obsolete: [RestoreTarget.Obsolete] = []
         var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
@@ -33,7 +33,7 @@ struct RestoreComparison {
         return (table, different, obsolete)
     }
 
-    /// Deletes the keys that the snapshot does not have, and returns their number.
+    /// Deletes the keys that the snapshot does not have, and adds their number to `deleted`.
     func deleteExtraKeys(counting deleted: inout Int) async throws {
         var extra: [RestoreTarget.Obsolete] = []
         try await scan { if $1 == .extra { extra.append(RestoreTarget.Obsolete($0)) } }
@@ -66,7 +66,7 @@ struct RestoreComparison {
                 for saved in frame where survey.index.isMissing(saved.key, now: now) { report(ImportEntry(saved)) }
             }
         }
-        // The index has no names for the keys of a pipe.
+        // The index stores only hashes, so missing keys from a pipe can be counted but not named.
         counts.changed.count = total
     }
 

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVServer
 
-/// A number of keys, and the first of them.
+/// A count of keys, with the first few as examples.
 struct KeySample: CustomStringConvertible {
     var count: Int = 0
     private var examples: [String] = []
@@ -28,7 +28,7 @@ struct RestoreCounts {
     var different = KeySample()
     /// The keys that did not match the snapshot when they were read back.
     var changed = KeySample()
-    /// The Redis databases that must not be used as they are.
+    /// The Redis databases that must not be used in their current state.
     var damaged: Set<String> = []
 
     var all: Int { written + present + gone + rejected + different.count }
@@ -39,8 +39,8 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
-    /// Stops counting the writes of other clients as a failure, whose advice would overwrite them.
-    /// - Returns: notes that name their keys.
+    /// Stops treating writes by other clients as a failure, because that failure's advice would overwrite them.
+    /// - Returns: notes that name the affected keys.
     mutating func acceptNewerWrites() -> [String] {
         let samples: [(keys: KeySample, text: String)] = [
             (exchange(&different, with: KeySample()), "that already had another value or TTL"),

@@ -3,9 +3,9 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Raises the target cluster's versions above the original's before a restore writes keys.
+/// Raises the target cluster's versions above the original cluster's before a restore writes keys.
 ///
-/// The original itself is no exception, because it may have forgotten its versions along with its data.
+/// This also applies if the target is the original cluster, because it may have lost its versions along with its data.
 struct RestoreFloor {
     private static let concurrency = 16
 
@@ -13,7 +13,7 @@ struct RestoreFloor {
     /// `nil` if the cluster has no floors.
     private let support: BackupSupport?
     private let minimum: UInt64
-    /// Tells the audit trail which keys the restore covers.
+    /// Query parameters that record in the audit trail which keys the restore covers.
     private let scope: String
     private let startedAt = WallClock.milliseconds()
     private var floor: UInt64 = 0
@@ -96,7 +96,8 @@ struct RestoreFloor {
         }
     }
 
-    /// A slow request fails only after every node has tried it, and does not say why. So probes run beside it.
+    /// A slow request fails only after every node has tried it, and does not report the cause. Probes for a full disk
+    /// therefore run concurrently.
     private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
         async throws
     {
@@ -123,7 +124,7 @@ struct RestoreFloor {
         } _: {
             let answer: ServerAnswer = try await post(
                 "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
-            // A success status from a proxy or login page must not pass for a confirmation.
+            // A success status from a proxy or login page must not be mistaken for a confirmation.
             _ = try client.decode(Confirmation.self, from: answer)
         }
     }

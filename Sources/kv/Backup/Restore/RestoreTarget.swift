@@ -133,7 +133,8 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// The rejection of writes to a partition for lack of space; `nil` if they fail otherwise, or not at all.
+    /// Returns the error if the partition rejects writes for lack of space; `nil` if writes succeed or fail for another
+    /// reason.
     func fullDisk(in partition: Int) async -> CommandFailure? {
         let keys = (0..<1_000_000).lazy.map { Key(unchecked: Array("\($0)".utf8)) }
         guard let count = support?.partitions,
@@ -175,7 +176,7 @@ struct RestoreTarget: Sendable {
         return answers
     }
 
-    /// Like `map`. After an error, the requests in flight still finish and reach `done`, so that counts stay true.
+    /// Like `map`. After an error, the requests in flight still finish and reach `done`, so that counts stay accurate.
     static func each<Item: Sendable, Answer: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer, done: (Item, Answer) -> Void
     ) async throws {

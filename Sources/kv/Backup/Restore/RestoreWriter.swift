@@ -2,7 +2,7 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Writes the records of a snapshot, and tells the index which of them the target will not have.
+/// Writes the records of a snapshot, and marks in the index those that the target will not have.
 final class RestoreWriter {
     var counts = RestoreCounts()
     private let survey: SnapshotSurvey
@@ -34,7 +34,7 @@ final class RestoreWriter {
             } else if record?.role == .deduplication {
                 replies.append(entry)
             } else if let record, record.role == .root, redis?.paused.contains(record.database) == true {
-                // It ends the pause, so it is written last.
+                // Writing the root ends the pause, so it is written last.
                 counts.written += 1
                 survey.index.remove(entry.key)
             } else {
@@ -51,7 +51,7 @@ final class RestoreWriter {
         bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
     }
 
-    /// A listener's own record is never replaced, because turning it back could apply a resent batch twice.
+    /// A listener's existing record is never replaced, because reverting it could apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
         let keeping = ImportWriter(
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,

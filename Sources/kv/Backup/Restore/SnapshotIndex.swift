@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// What the target should hold for each key of a snapshot, as hashes. Their seed differs in each process, so running
-/// the command again resolves a collision.
+/// Hashes of the value that the target should hold for each key of a snapshot. The hash seed differs in each process,
+/// so running the command again resolves a collision.
 struct SnapshotIndex {
     enum Comparison {
         case same, different, extra
@@ -35,7 +35,7 @@ struct SnapshotIndex {
     mutating func ignore(_ key: Key) { items[key.bytes.hashValue]?.isIgnored = true }
     func isStructure(_ key: Key) -> Bool { items[key.bytes.hashValue]?.isStructure == true }
 
-    /// Makes every key missing until it is compared.
+    /// Marks every key as missing until it is compared.
     mutating func beginScan() { scan &+= 1 }
 
     mutating func compare(_ stored: ImportEntry) -> Comparison {

@@ -2,7 +2,7 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// What a restore learns about a snapshot before it writes.
+/// The facts that a restore collects about a snapshot before it writes.
 final class SnapshotSurvey {
     struct Size {
         let key: Key
@@ -28,7 +28,7 @@ final class SnapshotSurvey {
     var index: SnapshotIndex
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
-    /// Those that were saved in the middle of a restore. They are left as they are in the target.
+    /// The databases that were saved in the middle of a restore. They are left unchanged in the target.
     private(set) var incomplete: Set<String> = []
     private var excluded: Set<String> = []
     private(set) var highestCounter: UInt64 = 0
@@ -47,12 +47,14 @@ final class SnapshotSurvey {
         [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
     }
 
-    /// A restore of lost partitions runs beside clients that have written since the recovery, and keeps those writes.
+    /// A restore of lost partitions runs alongside clients that have written since the recovery, and keeps those
+    /// writes.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
 
-    /// The longest prefix of all live keys; `nil` if there are none. A token that may write them may also list it.
+    /// The longest common prefix of all live keys; `nil` if there are none. A token that may write these keys may also
+    /// list the prefix.
     var commonPrefix: [UInt8]? {
         guard var bytes = sharedBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }
@@ -66,7 +68,7 @@ final class SnapshotSurvey {
         try exclude(databases: incomplete, of: source)
     }
 
-    /// Leaves these Redis databases as they are in the target.
+    /// Leaves these Redis databases unchanged in the target.
     func exclude(databases names: Set<String>, of source: RestoreSource) throws {
         guard !names.isEmpty else { return }
         excluded.formUnion(names)

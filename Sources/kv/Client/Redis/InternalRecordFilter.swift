@@ -8,11 +8,12 @@ struct InternalRecordOptions: ParsableArguments {
         help: "Treat the internal records of Redis databases as ordinary keys. Changing them can corrupt a database.")
     var isRaw: Bool = false
 
-    /// Whether a command that reads the prefix omits internal records. A prefix such as `{jobs}!p/` asks for them.
+    /// Whether a command that reads the prefix omits internal records. A prefix such as `{jobs}!p/` selects them
+    /// explicitly.
     func hides(under prefix: String?) -> Bool { !isRaw && RedisRecordName.mayCoverDatabases(prefix ?? "") }
 }
 
-/// Removes the internal records of Redis databases from what a command shows.
+/// Removes the internal records of Redis databases from a command's output.
 struct InternalRecordFilter: Sendable {
     let reader: KeyReader
 

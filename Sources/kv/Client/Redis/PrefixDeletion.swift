@@ -34,8 +34,8 @@ struct PrefixDeletion {
 
     private func request(_ prefix: String) -> PrefixRequest { PrefixRequest(reader: reader, prefix: prefix) }
 
-    /// Full disks can make partitions impossible to list, and a prefix delete is then the way to free space. After any
-    /// other loss of a partition, the delete itself fails.
+    /// Returns `nil` if a partition cannot be listed. Full disks can cause that, and a prefix delete is then the way to
+    /// free space. If a partition is unavailable for any other reason, the delete itself fails.
     private func unlessUnlisted<Value>(_ body: () async throws -> Value) async throws -> Value? {
         do { return try await body() } catch let failure as CommandFailure where failure.code == .noQuorum {
             return nil
@@ -63,7 +63,7 @@ struct PrefixDeletion {
         }
     }
 
-    /// The Redis keys go first, so that an interruption leaves no collection without its pages.
+    /// Deletes the Redis keys first, so that an interruption leaves no collection without its pages.
     private mutating func delete(database: String) async throws {
         deleted += try await request(database).delete(
             all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))

@@ -3,7 +3,7 @@ import KVDocuments
 
 /// Finds Redis databases by their records, because the HTTP API does not know them.
 struct RedisDatabases: Sendable {
-    /// Enough for the header of a head whose key was not cut.
+    /// Enough for the header of a head whose key was not truncated.
     private static let previewBytes: Int = 64
 
     let reader: KeyReader
@@ -60,7 +60,7 @@ struct RedisDatabases: Sendable {
         try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in
             for entry in page.keys where RedisRecordName(entry.key)?.space != nil {
                 guard var value = entry.bytes, RedisRecordValue.hasEnvelope(value) else { continue }
-                // The value of a cut key starts with the whole key.
+                // The value of a truncated key starts with the full key.
                 if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
                 if RedisRecordValue.tree(ofHead: value) != nil, try await !body(entry.key) { return false }
             }

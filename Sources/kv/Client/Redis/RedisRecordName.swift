@@ -43,7 +43,7 @@ struct RedisRecordName: Hashable, Sendable {
         }
     }
 
-    /// Whether the name has the random numbers of an internal record, which no application would choose.
+    /// Whether the name contains the random numbers of an internal record, which no application would choose.
     var isGenerated: Bool {
         let lengths: [ClosedRange<Int>] =
             switch section {

@@ -31,7 +31,7 @@ enum RedisRecordValue {
             == true
     }
 
-    /// The share of a head or page in the balance of its tree, which is 0 for a complete tree.
+    /// The contribution of a head or page to the balance of its tree. The balance of a complete tree is 0.
     static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.balance(ofPage: page.number, value) ?? 1) }
         return tree(ofHead: value).map { ($0, StoredLinks.balance(ofHead: value) ?? 1) }

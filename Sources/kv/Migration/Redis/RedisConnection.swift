@@ -34,7 +34,7 @@ struct RedisConnection: Sendable {
     private let pipeline: NIOLoopBound<RedisPipeline>
 
     /// Connects and authenticates.
-    /// - Parameter tls: used if the URL asks for TLS.
+    /// - Parameter tls: used if the URL specifies TLS.
     static func open(_ url: RedisURL, tls: TLSConfiguration) async throws -> RedisConnection {
         let connection: RedisConnection
         do {

@@ -120,7 +120,7 @@ struct RedisGroupCopier: Sendable {
         try await server.call(RedisCommand("XINFO", Bytes(subject), key) + arguments, budget: Self.replyBytes)
     }
 
-    /// One page. A bounded range gets one more entry, which reveals a surplus.
+    /// Reads one page. For a bounded range it requests one more entry, which reveals any surplus entries.
     private func pending(at server: RedisConnection, _ group: Bytes, from start: Bytes, through end: Bytes? = nil)
         async throws -> [Pending]
     {

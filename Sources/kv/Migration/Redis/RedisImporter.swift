@@ -109,7 +109,8 @@ struct RedisImporter {
         }
     }
 
-    /// Addresses cannot show this, because every node serves the same data, and proxies hide servers.
+    /// Uses a marker key, because addresses cannot show that two databases are the same: every node serves the same
+    /// data, and proxies hide servers.
     private func requireDistinctDatabases() async throws {
         let marker = RedisKeyCopier.temporaryKey()
         try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporarySeconds))

@@ -198,7 +198,7 @@ struct RedisKeyCopier: Sendable {
                 ?? RedisCommand("PERSIST", temporary),
             RedisCommand(overwrites ? "RENAME" : "RENAMENX", temporary, original.key), RedisCommand("DEL", temporary),
         ])
-        // PEXPIREAT deletes a key whose time has passed, so that the rename does not find it.
+        // `PEXPIREAT` deletes a key whose expiry time has passed, in which case the rename does not find it.
         if replies[0] == .integer(1), replies[1] == CommandError.noSuchKey.reply { return .expired }
         for reply in replies { try reply.requireSuccess() }
         guard replies[1] != .integer(0) else { throw Changed() }

@@ -3,7 +3,7 @@ import KVRedisCommands
 import NIOCore
 
 /// Parses RESP2 replies incrementally. A reply over its budget is consumed without being kept, because a client cannot
-/// know the size of a page of elements before it asks for it.
+/// know the size of a page of elements before it requests the page.
 struct RedisReplyParser {
     struct InvalidReply: Error {}
 
@@ -16,7 +16,7 @@ struct RedisReplyParser {
     private static let itemBytes = 64
 
     private var openArrays: [(items: [Reply], missing: Int)] = []
-    /// The unread length of the current bulk string, including its line end.
+    /// The unread length of the current bulk string, including its line terminator.
     private var bulkBytes: Int?
     private var usedBytes = 0
 

@@ -33,7 +33,7 @@ struct RedisValueReader {
         pageLength = budget == .small ? RedisElements.maximumCount : 8
     }
 
-    /// Reads the whole list with one command, and therefore as of one moment. Call it before `next`.
+    /// Reads the whole list with one command, and therefore atomically. Call it before `next`.
     /// - Returns: `false` if the list is too large for that.
     mutating func readWholeList() async throws -> Bool {
         let command: RedisCommand = RedisCommand("LRANGE", key, Bytes("0"), Bytes("-1"))

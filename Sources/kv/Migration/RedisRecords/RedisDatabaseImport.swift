@@ -24,7 +24,7 @@ final class RedisDatabaseImport {
         if name.section == nil { heads[tree] = entry.key }
     }
 
-    /// The first collection whose pages are missing, or were exported at another time than its head.
+    /// The first collection whose pages are missing, or were exported at a different time than its head.
     var incompleteCollection: Key? { heads.filter { balances[$0.key] != 0 }.values.min() }
 
     func write(_ reader: KeyReader, _ writer: ImportWriter, _ report: ImportReport) async throws {

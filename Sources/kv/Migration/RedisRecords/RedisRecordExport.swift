@@ -15,7 +15,7 @@ struct RedisRecordExport {
         (self.reader, self.prefix, self.temporaryDirectory) = (reader, prefix, temporaryDirectory)
     }
 
-    /// - Parameter entry: the next of the listing, in which a database's internal records precede its values.
+    /// - Parameter entry: the next entry of the listing, in which a database's internal records precede its values.
     mutating func export(_ entry: ImportEntry, to add: (ImportEntry) throws -> Void) async throws {
         guard let name = RedisRecordName(entry.key.bytes) else { return try add(entry) }
         guard name.database != scanned else { return }

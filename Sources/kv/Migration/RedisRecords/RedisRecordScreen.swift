@@ -4,8 +4,8 @@ import KVProtocols
 
 /// Keeps an import from corrupting a Redis database, or from writing keys that its clients cannot see.
 ///
-/// Redis values that are one record each can join an existing database. Once the input has records that refer to each
-/// other, the rest of their database is held back for `RedisDatabaseImport`.
+/// Redis values that are stored as a single record can be added to an existing database. Once the input has records
+/// that refer to each other, the rest of their database is held back for `RedisDatabaseImport`.
 struct RedisRecordScreen: ImportSource {
     /// A database in the cluster.
     private struct Stored {
@@ -13,7 +13,8 @@ struct RedisRecordScreen: ImportSource {
         var hasPages: Bool = false
     }
 
-    /// An input with more such hash tags belongs to an application, and requests for each would slow it down.
+    /// An input with more hash tags than this belongs to an application, and a request for each tag would slow the
+    /// import down.
     private static let maximumInspections: Int = 1_000
 
     private(set) var source: ExportReader
@@ -36,7 +37,7 @@ struct RedisRecordScreen: ImportSource {
             guard case .entry(let entry, let warning) = item, let name = RedisRecordName(entry.key.bytes),
                 name.space != nil || InternalRecordFilter.hides(entry.key.description, value: entry.value)
             else { return item }
-            // Only the listener that caused a deduplication record has a use for it.
+            // A deduplication record is useful only to the listener that created it.
             if name.section == .deduplication { continue }
             if name.section == .scripts { return item }
             guard held[name.database] == nil, try await isIndependent(entry, name) else {
