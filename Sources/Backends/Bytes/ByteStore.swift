@@ -84,8 +84,8 @@ extension ByteStore {
 
 /// Opens one type of `ByteStore`, for its factory or for its plugin table.
 package struct ByteStoreDefinition: Sendable {
-    /// Every store gets the smallest value limit and the weakest promise about corruption, so its author declares
-    /// nothing. The node splits longer values.
+    /// Every store gets the smallest value limit and the weakest guarantee about corruption, so its author does not
+    /// have to declare any capabilities. The node splits longer values.
     package static var capabilities: BackendCapabilities {
         var capabilities = BackendCapabilities(
             atomicBatches: true, durable: true, orderedScan: true,

@@ -12,7 +12,7 @@ final class OrderedStore: RawStore {
     private let directory: StoreDirectory
     private let count = Atomic(0)
 
-    /// Closes `store` if it throws.
+    /// Closes `store` before throwing an error.
     init(_ store: any ByteStore, in directory: StoreDirectory) throws(StorageError) {
         (self.store, self.directory) = (store, directory)
         do throws(StorageError) {

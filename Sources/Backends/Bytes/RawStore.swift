@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// `kv_backend.h` in Swift: maps of plain bytes, one for each pair of space and partition. That header states the
-/// contract. A C plugin and a `ByteStore` both take this form, so that one `RecordAdapter` serves both.
+/// The Swift equivalent of `kv_backend.h`: maps of plain bytes, one for each pair of space and partition. That header
+/// specifies the contract. A C plugin and a `ByteStore` both take this form, so that one `RecordAdapter` serves both.
 package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
@@ -10,13 +10,13 @@ package protocol RawStore: AnyObject, Sendable {
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
     func apply(_ batch: [RawOperation]) throws(StorageError)
-    /// Leaves `bytesFree` to the caller.
+    /// The caller fills in `bytesFree`.
     func statistics() throws(StorageError) -> BackendStatistics
     func close() throws(StorageError)
     func destroy() throws(StorageError)
 }
 
-/// One of a store's maps.
+/// Identifies one of a store's maps.
 package struct RawPlace: Hashable, Sendable {
     /// The partition of the node's own metadata.
     package static let node = UInt32.max
@@ -57,7 +57,7 @@ package enum RawOperation {
 }
 
 extension [UInt8] {
-    /// `withUnsafeBytes`, which does not pass typed errors on.
+    /// Like `withUnsafeBytes`, but propagates the typed error.
     @inline(__always)
     func lending(_ body: (UnsafeRawBufferPointer) throws(StorageError) -> Void) throws(StorageError) {
         try withUnsafeBufferPointer { bytes throws(StorageError) in try body(UnsafeRawBufferPointer(bytes)) }

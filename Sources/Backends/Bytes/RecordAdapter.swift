@@ -15,10 +15,10 @@ package final class RecordAdapter: StorageBackend {
     private let partitions: Int
     private let longestRecord: Int
     private let violation: String
-    /// A store is promised one batch at a time.
+    /// Serializes batches, as the store's contract guarantees.
     private let writing = Mutex(())
 
-    /// - Parameter violation: begins the error for a result that the store's contract does not allow.
+    /// - Parameter violation: the prefix of the error message for a result that the store's contract does not allow.
     package init(
         _ store: any RawStore, _ capabilities: BackendCapabilities, _ context: BackendContext, violation: String
     ) {
@@ -58,7 +58,7 @@ package final class RecordAdapter: StorageBackend {
     ) throws(StorageError) -> Value? {
         var (value, calls): (Value?, Int) = (nil, 0)
         try gate.use { () throws(StorageError) in
-            // The store is never asked for a key that it cannot have.
+            // The store never receives a lookup for a key that it cannot contain.
             guard Int(place.partition) < partitions || place.partition == RawPlace.node,
                 1...Key.maximumLength ~= key.count
             else { return }
@@ -95,7 +95,7 @@ package final class RecordAdapter: StorageBackend {
 
     // MARK: Writing
 
-    /// Copies the batch once. A failure poisons the backend, unless the contract says that the store survives it.
+    /// Copies the batch once. A failure poisons the backend, unless the contract specifies that the store survives it.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)

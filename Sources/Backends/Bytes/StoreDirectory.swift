@@ -2,10 +2,10 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never finds
-/// half of either.
+/// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never opens a
+/// partly created or partly deleted directory.
 final class StoreDirectory: Sendable {
-    /// A measurement of the size is reused for this multiple of the time that it took, if it was slow.
+    /// If measuring the size was slow, the result is cached for this multiple of the time that it took.
     private static let restFactor = 100
 
     private let parent: String
@@ -24,7 +24,7 @@ final class StoreDirectory: Sendable {
     private var path: String { "\(parent)/\(name)" }
     private var temporaryPath: String { "\(parent)/.backend-new" }
 
-    /// Opens the store, after creating it if necessary. All that the store then returns is durable.
+    /// Opens the store, after creating it if necessary. All data that the store then returns is durable.
     func open(_ open: (_ path: String) throws -> any ByteStore) throws(StorageError) -> any ByteStore {
         try removeTree(temporaryPath)
         if try !disk.names(in: parent).contains(name) {
@@ -60,7 +60,7 @@ final class StoreDirectory: Sendable {
         if let known = size.withLock({ $0 }), start < known.until { return known.bytes }
         let bytes = try DirectoryTree(path).allocatedBytes()
         let took = ContinuousClock.now - start
-        // The delay of a busy machine must not make the figure very old.
+        // The cap keeps a delay on a busy machine from making the cached size very stale.
         let rest = min(took * Self.restFactor, .seconds(60))
         if took > .milliseconds(10) { size.withLock { $0 = (bytes, start + rest) } }
         return bytes

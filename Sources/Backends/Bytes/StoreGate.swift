@@ -2,8 +2,8 @@ import Glibc
 import KVProtocols
 import Synchronization
 
-/// Admits many calls to a store concurrently, but none during or after the one that closes it. Once it is poisoned, it
-/// admits only that one.
+/// Allows concurrent calls to a store, but none during or after the call that closes it. Once the gate is poisoned, it
+/// allows only the closing call.
 ///
 /// `@unchecked Sendable`: `isOpen` is read while `lock` is held, and changed while it is held for writing.
 final class StoreGate: @unchecked Sendable {
@@ -41,7 +41,7 @@ final class StoreGate: @unchecked Sendable {
         }
     }
 
-    /// Waits for the running calls, and then runs the last one. Does nothing if the gate is already closed.
+    /// Waits for the running calls, and then runs `call` as the last one. Does nothing if the gate is already closed.
     func close(_ call: () throws(StorageError) -> Void) throws(StorageError) {
         isClosing.store(true, ordering: .releasing)
         Self.require(pthread_rwlock_wrlock(lock))

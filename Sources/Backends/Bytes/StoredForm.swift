@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The bytes in a `RawStore`: a record is its header and its value, and metadata is a checksum and its value. Decoding
-/// returns `nil` for bytes that fail verification.
+/// The encoding of values in a `RawStore`: a record is its header and its value, and metadata is a checksum and its
+/// value. Decoding returns `nil` for bytes that fail verification.
 enum StoredForm {
     static let checksumLength = 4
 

@@ -24,13 +24,14 @@ public enum ExportedBackend {
 
     /// The table of a `StorageBackend`.
     ///
-    /// The backend sees what the node stores as plain bytes, each item as a record with a version of zero. Records of
-    /// the node's partition `p` are in the backend's partition `p`, metadata of `p` in `P + p`, the node's own in
-    /// `2 P`. So the backend is opened with `2 P + 1` partitions, and counts metadata among its keys.
+    /// The backend receives the node's data as plain bytes, each item as a record with a version of zero. With `P`
+    /// partitions on the node, the records of partition `p` are in the backend's partition `p`, the metadata of `p` in
+    /// `P + p`, and the node's own metadata in `2 P`. The backend is therefore opened with `2 P + 1` partitions, and
+    /// counts metadata among its keys.
     /// - Parameters:
     ///   - factory: opens the backend.
-    ///   - capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must leave
-    ///     room for the 64 bytes with which a node describes a value of 1 MiB.
+    ///   - capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must allow for
+    ///     a value of 1 MiB plus the 64 bytes with which a node describes it.
     ///   - hostABI: the version of the plugin interface that the node has requested.
     public static func table(
         of factory: BackendFactory, capabilities: BackendCapabilities, for hostABI: UInt32

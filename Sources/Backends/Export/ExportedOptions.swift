@@ -2,7 +2,7 @@ internal import CPlugin
 internal import KVProtocols
 internal import Synchronization
 
-/// Options as the C interface has them: values are text, and declarations are `kv_option_declaration`.
+/// Options in the form of the C interface: values are text, and declarations are `kv_option_declaration`.
 enum ExportedOptions {
     private static let address = Mutex<UInt?>(nil)
 
@@ -41,7 +41,7 @@ enum ExportedOptions {
                 UInt32(KV_OPTION_INTEGER), range.lowerBound, range.upperBound
             )
         case .number(let range):
-            // The interface has whole bounds. The backend checks the exact ones when it opens.
+            // The interface has only integer bounds. The backend checks the exact bounds when it opens.
             result.type = UInt32(KV_OPTION_NUMBER)
             result.minimum = Int64(exactly: range.lowerBound.rounded(.down)) ?? .min
             result.maximum = Int64(exactly: range.upperBound.rounded(.up)) ?? .max

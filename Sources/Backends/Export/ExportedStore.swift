@@ -3,7 +3,7 @@ internal import KVProtocols
 
 /// Presents a `StorageBackend` as plain bytes. `ExportedBackend` describes the layout.
 final class ExportedStore: RawStore {
-    /// More partitions than any cluster has would not fit twice into the backend's numbers.
+    /// With more partitions, `2 P + 1` would overflow the backend's partition IDs. No cluster has that many.
     private static let maximumPartitions = 1 << 15 - 1
 
     private let backend: any StorageBackend

@@ -3,7 +3,7 @@ internal import KVByteStore
 internal import KVProtocols
 internal import Synchronization
 
-/// The table that a host keeps as long as the process runs, so none of it is ever freed.
+/// The plugin's function table. The host keeps it for the lifetime of the process, so none of it is ever freed.
 enum ExportedTable {
     /// The library's one backend.
     struct Definition: Sendable {
@@ -13,7 +13,7 @@ enum ExportedTable {
         let open: @Sendable (BackendContext) throws(StorageError) -> any RawStore
     }
 
-    /// The address is a number, which can be sent between threads.
+    /// The address is stored as an integer, which can be sent between threads.
     private static let exported = Mutex<(definition: Definition, address: UInt)?>(nil)
 
     /// Creates the table at the first call.
@@ -101,7 +101,7 @@ enum ExportedTable {
 
 private let missing = StorageError(.invalid, "the host passed NULL for a required pointer")
 
-/// What the host's pointer to a store refers to.
+/// The object behind the host's opaque pointer to a store.
 private final class Handle {
     private let store: any RawStore
 
@@ -160,7 +160,7 @@ private func answer(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(
         return Int32(KV_OK)
     } catch let failure {
         if let error {
-            // The host has zeroed both texts, so a shorter one is terminated.
+            // The host has zeroed both buffers, so a shorter string is null-terminated.
             withUnsafeMutableBytes(of: &error.pointee.message) {
                 $0.copyBytes(from: failure.message.utf8.prefix($0.count - 1))
             }

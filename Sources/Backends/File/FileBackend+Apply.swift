@@ -2,9 +2,9 @@ public import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// See `StorageBackend.apply`. Costs one fsync per record and one per folder; a large batch is made durable by one
-    /// sync of the whole file system, which takes longer when others write much to it. A wipe is all or nothing: it
-    /// begins with a durable mark, and opening finishes it.
+    /// See `StorageBackend.apply`. Costs one fsync per record and one per directory. A large batch is made durable by
+    /// one sync of the whole file system, which takes longer if other processes write heavily to it. A wipe is atomic:
+    /// it begins with a durable marker, and opening the backend completes an interrupted wipe.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         for operation in batch { try check(operation) }
         try writing.withLock { writing throws(StorageError) in
@@ -20,7 +20,7 @@ extension FileBackend {
                 }
             } catch {
                 if error.code == .poisoned { isPoisoned.store(true, ordering: .relaxed) }
-                // The spare files may occupy exactly the space that is missing.
+                // Deleting the spare files may free enough space.
                 if error.code == .full { removeSpares(&writing, folders) }
                 throw error
             }
@@ -44,8 +44,8 @@ extension FileBackend {
         }
     }
 
-    /// Cuts a batch so that within one run no key or name appears twice, removals come last, and a wipe is alone. In
-    /// such a run the steps of `apply` have the same effect as the operations in order.
+    /// Splits a batch into runs. Within a run, no key or name appears twice, removals come last, and a wipe is the only
+    /// operation. For such a run, the steps of `apply` have the same effect as applying the operations in order.
     private static func runs(_ batch: [StorageOperation]) -> [[StorageOperation]] {
         if isAscending(batch) { return [batch] }
         var runs: [[StorageOperation]] = []
@@ -81,9 +81,9 @@ extension FileBackend {
         return runs
     }
 
-    /// Cuts a run behind every record that replaces a tombstone, or the other way round, without being newer. After a
-    /// crash between the rename and the removal of the old file, opening keeps the newer of the two, which is then the
-    /// state before this operation: no later operation may be visible.
+    /// Splits a run after every value that replaces a tombstone, or vice versa, without being newer. After a crash
+    /// between the rename and the removal of the old file, opening the backend keeps the newer of the two. That is the
+    /// state before this operation, so no later operation may be visible.
     private func parts(
         _ run: [StorageOperation], _ folders: FileFolders
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
@@ -126,7 +126,7 @@ extension FileBackend {
         return true
     }
 
-    // MARK: A run
+    // MARK: Applying a run
 
     private func apply(
         _ run: ArraySlice<StorageOperation>, _ folders: FileFolders, _ writing: inout FileWriting
@@ -156,7 +156,8 @@ extension FileBackend {
         }
         // New names become durable before old ones are removed: no crash may leave a key with neither.
         try folders.synced(removals.written)
-        // The files become spares only now: before the removal is durable, a power cut may give them their names back.
+        // The files become spares only now. Until their removal is durable, a power failure may restore their old
+        // names.
         writing.spares.add(removals.replaced)
         spareCount.store(writing.spares.count, ordering: .relaxed)
         if failure == nil {
@@ -175,7 +176,7 @@ extension FileBackend {
         case .put(let partition, let key, let record):
             let place: KeyIndex.Place = record.isTombstone ? .tombstone : .value
             try FileName.withName(of: key) { name throws(StorageError) in
-                // Files with hashed names can't be reused, as the attribute with their key would stay.
+                // Files with hashed names can't be reused, because the attribute that holds their key would remain.
                 let room = FileName.isHashed(name) ? 0 : room
                 try move(temporary, from: folders.temporary, to: folders[place], name, &removals, sparing: room)
             }
@@ -188,8 +189,8 @@ extension FileBackend {
         }
     }
 
-    /// Renames a staged file to its final name. The previous file gets the temporary name, if it can be reused and
-    /// there is room.
+    /// Renames a staged file to its final name. The previous file gets the temporary name, if it can be reused and the
+    /// limit on spare files allows it.
     private func move(
         _ temporary: String, from folder: Folder, to target: Folder, _ name: UnsafePointer<CChar>,
         _ removals: inout Removals, sparing room: Int

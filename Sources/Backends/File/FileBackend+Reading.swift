@@ -8,13 +8,13 @@ extension FileBackend {
         return try find(partition, key) { folders, place throws(StorageError) in try folders.record(place, key) }
     }
 
-    /// See `StorageBackend.version`. Opens one file, reads its attribute only.
+    /// See `StorageBackend.version`. Opens one file and reads only its attribute.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try find(partition, key) { folders, place throws(StorageError) in try folders.header(place, key)?.version }
     }
 
-    /// Looks the key up and passes its place to `body`, which returns `nil` when the file is gone. A batch may have
-    /// moved the record in between: the index then has its new place.
+    /// Looks up the key and passes its location to `body`, which returns `nil` if the file is gone. A batch may have
+    /// moved the record in between, in which case the index has its new location.
     func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
         _ body: (FileFolders, KeyIndex.Place) throws(StorageError) -> Result?
@@ -44,9 +44,10 @@ extension FileBackend {
 
     // MARK: Without the index
 
-    /// Reads a value without searching the index, which would cost about a tenth of opening a file. While no batch
-    /// renames files, a key's file among the values is its record, if it is whole.
-    /// - Returns: `nil` when the index has to decide: there is no such file, it is damaged, or a batch was renaming
+    /// Reads a value without searching the index, which would cost about a tenth as much as opening a file. While no
+    /// batch is renaming files, a key's file in the values directory is its current record, provided that the file is
+    /// intact.
+    /// - Returns: `nil` if the index must be consulted: there is no such file, it is corrupt, or a batch was renaming
     ///   files.
     private func valueWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         let before = changes.load(ordering: .acquiring)
@@ -58,7 +59,7 @@ extension FileBackend {
         do throws(StorageError) {
             record = try folders.record(.value, key)
         } catch {
-            // If the error matters, the read by the index meets it again.
+            // If the error matters, the read through the index encounters it again.
             return nil
         }
         atomicMemoryFence(ordering: .acquiring)
@@ -73,24 +74,24 @@ extension FileBackend {
         do throws(StorageError) {
             return try body()
         } catch {
-            // A file may be left that the index doesn't know, and that must not be read.
+            // A file that is not in the index may remain, and must not be read.
             if error.code == .poisoned { isPoisoned.store(true, ordering: .sequentiallyConsistent) }
             throw error
         }
     }
 
-    // MARK: Files used again
+    // MARK: File reuse
 
-    /// To be called before spare files are overwritten. A reader that opened one while it was still a record's file
-    /// then reads again, under the record's current name.
+    /// Must be called before spare files are overwritten. A reader that opened one while it was still a record's file
+    /// then repeats its read, using the record's current file.
     func announceReuse() {
         reuses.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
-    /// Reads, and repeats the read if files began to be overwritten meanwhile. An earlier announcement of reuse can't
-    /// concern a file that `body` opens: those files had lost their names by then. A reader that keeps losing this race
-    /// makes the next batch wait.
+    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. An earlier
+    /// `announceReuse` can't affect a file that `body` opens, because those files had already been renamed. A reader
+    /// that keeps losing this race makes the next batch wait.
     func reading<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         for _ in 0..<FileBackend.attempts {
             let before = reuses.load(ordering: .sequentiallyConsistent)

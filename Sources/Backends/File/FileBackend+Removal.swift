@@ -5,7 +5,7 @@ extension FileBackend {
     /// The remaining work once the new names of a run are durable.
     struct Removals {
         enum Origin {
-            /// A record in another folder has replaced this one.
+            /// A record in another directory has replaced this one.
             case predecessor
             case purge(PartitionID, Key, KeyIndex.Place)
             case metadata
@@ -13,7 +13,7 @@ extension FileBackend {
 
         fileprivate var files: [(folder: Folder, name: String, origin: Origin)] = []
         fileprivate var folders: [Folder] = []
-        /// Folders that got new names.
+        /// The directories that have new entries.
         private(set) var written: [Folder] = []
         /// Temporary names of former record files, to be reused.
         var replaced: [String] = []
@@ -28,7 +28,7 @@ extension FileBackend {
         }
     }
 
-    /// Removes deleted records from the index, so that no reader looks for a file that is about to go.
+    /// Removes deleted records from the index, so that no reader looks for a file that is about to be deleted.
     func unlist(
         _ operation: StorageOperation, _ folders: FileFolders, _ removals: inout Removals
     ) throws(StorageError) {
@@ -43,10 +43,10 @@ extension FileBackend {
         }
     }
 
-    /// Removes the files, in order, and makes that durable.
-    /// - Throws: `.poisoned` when a predecessor stays: only opening the folder decides between the two, so this run
-    ///   can't end before. Otherwise the system's error; the remaining files are listed again, as if the batch had
-    ///   ended there.
+    /// Removes the files in order, and makes the removals durable.
+    /// - Throws: `.poisoned` if a predecessor remains, because only reopening the backend chooses between the two
+    ///   files, so the run can't complete until then. Otherwise the system's error. The remaining files are then added
+    ///   back to the index, as if the batch had ended there.
     func remove(_ removals: Removals, _ folders: FileFolders) throws(StorageError) {
         for (index, file) in removals.files.enumerated() {
             do throws(StorageError) {
@@ -85,7 +85,8 @@ extension FileBackend {
         do throws(StorageError) {
             try folders.finishWipe(partition, keys)
         } catch {
-            // The mark remains, and opening the folder would also wipe later writes, so no more are accepted.
+            // The marker remains, and reopening the backend would also wipe later writes, so no more writes are
+            // accepted.
             throw FileBackend.unfinished(error)
         }
     }

@@ -2,8 +2,8 @@ import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// From this number of files on, syncing the whole file system is cheaper: on ext4 it takes a quarter of the
-    /// processor time per file and a third of the time.
+    /// For this many files or more, syncing the whole file system is cheaper: on ext4 it takes a quarter of the CPU
+    /// time per file and a third of the elapsed time.
     private static let wholeSyncCount = 32
 
     /// Writes and syncs a temporary file for every operation that stores something. Nothing is visible yet.
@@ -14,7 +14,7 @@ extension FileBackend {
         let syncsAll = run.count { $0.storesFile } >= FileBackend.wholeSyncCount
         if writing.spares.count > 0 { announceReuse() }
         do throws(StorageError) {
-            // Open until they are synced, one by one: fewer than `wholeSyncCount`.
+            // These files stay open until they are synced individually. There are fewer than `wholeSyncCount`.
             var open: [StagedFile] = []
             for operation in run where operation.storesFile {
                 let spare = writing.spares.take()
@@ -42,13 +42,13 @@ extension FileBackend {
         return staged[...]
     }
 
-    /// A file to be synced; arrays hold no values that can't be copied.
+    /// A file to be synced. This is a class because arrays can't hold noncopyable values.
     private final class StagedFile {
         let file: OpenFile
         init(_ file: consuming OpenFile) { self.file = file }
     }
 
-    /// - Returns: how many bytes the file is to have.
+    /// - Returns: the length in bytes that the file must have.
     private func write(_ operation: StorageOperation, to file: borrowing OpenFile) throws(StorageError) -> Int {
         switch operation {
         case .put(_, let key, let record):
@@ -89,7 +89,7 @@ extension FileBackend {
         try poisoning(file.sync(), folders)
     }
 
-    /// Removes a temporary file after a failure. Errors don't matter, as opening the folder would remove it as well.
+    /// Removes a temporary file after a failure. Errors are ignored, because opening the backend also removes it.
     func discard(_ temporary: String, _ folders: FileFolders) {
         do throws(StorageError) { try folders.temporary.remove(temporary) } catch {}
     }
@@ -101,7 +101,7 @@ extension FileBackend {
 }
 
 extension StorageOperation {
-    /// Whether a new file holds what this operation stores.
+    /// Whether this operation writes a new file.
     fileprivate var storesFile: Bool {
         switch self {
         case .put: true

@@ -1,17 +1,17 @@
 public import KVProtocols
 import Synchronization
 
-/// One file per key: `ls` in the data folder lists the keys, and `cat mykey` prints the value.
+/// One file per key: `ls` in the data directory lists the keys, and `cat mykey` prints the value.
 ///
-/// The record's header sits in the extended attribute `user.kv.record`, set before the file gets its name. Deleted keys
-/// and metadata lie in hidden folders. A batch is written as temporary files that are synced, renamed one after the
-/// other, and completed with one sync per folder: after a crash each key has its old or its new record. Keys (not
-/// values) are held in memory in order, for scans.
+/// The record's header is in the extended attribute `user.kv.record`, which is set before the file gets its final name.
+/// Tombstones and metadata are stored in hidden directories. A batch is written as temporary files that are synced,
+/// renamed one at a time, and completed with one sync per directory. After a crash, each key therefore has either its
+/// old or its new record. Keys (not values) are kept sorted in memory, for scans.
 ///
 /// Later batches overwrite the files of replaced records (`SpareFiles`). Another program that keeps such a file open
-/// may therefore see a different record in it. A file with a second name is never overwritten.
+/// may therefore see a different record in it. A file with a second hard link is never overwritten.
 ///
-/// A key is always in the partition of its slot, because a file's name has no room for another.
+/// A key is always in the partition of its slot, because a file name has no space for a partition ID.
 public final class FileBackend: StorageBackend {
     /// The entry for the registry: type `file`, no options.
     public static let factory = BackendFactory(
@@ -20,9 +20,9 @@ public final class FileBackend: StorageBackend {
         try FileBackend(context)
     }.owning(.everyFile)
 
-    /// Constant. Batches are applied in order but not atomically; scans cost O(limit). After a power cut a prefix of
-    /// the last batch remains if the file system keeps the order of new names across folders (ext4, XFS); otherwise any
-    /// part of it may remain.
+    /// Constant. Batches are applied in order but not atomically, and scans cost O(limit). After a power failure, a
+    /// prefix of the last batch remains if the file system preserves the order of new entries across directories (ext4,
+    /// XFS). Otherwise any part of the batch may remain.
     public let capabilities = BackendCapabilities(
         atomicBatches: false, durable: true, orderedScan: true,
         maximumValueLength: FileFolders.longestValue)
@@ -35,18 +35,18 @@ public final class FileBackend: StorageBackend {
     /// One for each partition.
     let shards: [FileShard]
     let isPoisoned = Atomic<Bool>(false)
-    /// Odd while a batch renames files and the index does not match their places.
+    /// Odd while a batch is renaming files and the index does not match their locations.
     let changes = Atomic<UInt64>(0)
     /// Held while a batch is applied: batches never overlap.
     let writing = Mutex(FileWriting())
-    /// The number of times that former record files began to be overwritten.
+    /// How many times a batch has started to overwrite former record files.
     let reuses = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
     private let ignored: Int
 
-    /// Opens the folder: removes what an interrupted batch left, and lists the keys. O(number of keys).
-    /// - Throws: `.unsupported` on a file system without user extended attributes or with inexact names, `.readOnly`,
-    ///   `.full`, `.io`.
+    /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).
+    /// - Throws: `.unsupported` on a file system that lacks user extended attributes or does not compare names exactly;
+    ///   also `.readOnly`, `.full` and `.io`.
     public init(_ context: BackendContext) throws(StorageError) {
         guard 1...Slot.count ~= context.partitions else {
             throw StorageError(
@@ -61,7 +61,7 @@ public final class FileBackend: StorageBackend {
 
     // MARK: Scanning
 
-    /// See `StorageBackend.scan`. Opens a file for each entry, also without values.
+    /// See `StorageBackend.scan`. Opens a file for each entry, even if no values are requested.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         guard Int(request.partition.rawValue) < partitions else { return ScanPage(entries: [], isLast: true) }
         let (keys, isLast) = try withShard(request.partition) { shard, _ in
@@ -72,7 +72,7 @@ public final class FileBackend: StorageBackend {
         for key in keys {
             guard bytes < FileBackend.pageBytes else { return ScanPage(entries: entries, isLast: false) }
             do throws(StorageError) {
-                // A key that was purged since the index was read is no longer an entry.
+                // Skips a key that has been purged since the index was read.
                 guard let record = try record(request.partition, key, withValue: request.values) else { continue }
                 bytes += record.value?.count ?? 0
                 entries.append(ScanPage.Entry(key: key, record: record))
@@ -103,12 +103,12 @@ public final class FileBackend: StorageBackend {
         return try reading { () throws(StorageError) in try folders.metadataValue(FileFolders.name(scope, name)) }
     }
 
-    /// See `StorageBackend.statistics`. Keys are exact, the space on the disk is estimated from a sample of files.
+    /// See `StorageBackend.statistics`. The key count is exact, and the disk usage is estimated from a sample of files.
     public func statistics() throws(StorageError) -> BackendStatistics {
         let folders = try openFolders()
         try folders.requirePresent()
         var (count, bytes) = (0, 0.0)
-        // A few large values among many small ones escape a small sample.
+        // A small sample would miss a few large values among many small ones.
         let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
             let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
@@ -147,7 +147,7 @@ public final class FileBackend: StorageBackend {
 
     // MARK: Closing
 
-    /// Releases the folder as soon as running calls have ended.
+    /// Releases the directory as soon as the running calls have returned.
     public func close() throws(StorageError) {
         for shard in shards {
             shard.state.withLock { shard in
@@ -157,14 +157,14 @@ public final class FileBackend: StorageBackend {
         }
     }
 
-    /// Closes, and removes the files of all keys and the hidden folders; other files stay.
+    /// Closes the backend, and removes the files of all keys and the hidden directories. Other files remain.
     public func destroy() throws(StorageError) {
         let folders = try openFolders()
         let indexes = shards.map { shard in shard.state.withLock { $0.index } }
         try close()
         for index in indexes {
             for key in index.page(after: nil, prefix: [], limit: .max).keys {
-                // A user's file is listed like a key, but has no header.
+                // A user's file is indexed like a key, but has no header.
                 let name = FileName.name(of: key)
                 let header = try folders.values.file(name)?
                     .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)

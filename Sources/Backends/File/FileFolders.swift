@@ -1,22 +1,22 @@
 import KVProtocols
 
-/// The directories of the backend, and the reading of their files.
+/// The backend's directories, and the functions that read their files.
 ///
-/// It is a class, so that a reader keeps all folders open with one reference.
+/// This is a class, so that a reader keeps all directories open with one reference.
 final class FileFolders: Sendable {
     /// The longest value that the backend stores, in bytes.
     static let longestValue = 64 << 20
     static let hidden = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
 
-    /// The data folder itself: one file per live key.
+    /// The data directory itself: one file per live key.
     let values: Folder
     /// One empty file per deleted key.
     let tombstones: Folder
-    /// One file per named value: CRC32C over name and content in front of the content.
+    /// One file per metadata value. It holds a CRC-32C of the name and the value, followed by the value.
     let metadata: Folder
     /// Files that are incomplete or not synced yet.
     let temporary: Folder
-    /// Whether this opening created the folder: other files in it were never records.
+    /// Whether the hidden directories were created just now. If so, the existing files were never records.
     let isNew: Bool
 
     init(_ path: String) throws(StorageError) {
@@ -27,7 +27,8 @@ final class FileFolders: Sendable {
         temporary = try Folder(FileFolders.hidden[2], in: values)
     }
 
-    /// The same folders with a reference count of their own, so that threads don't contend for one counter.
+    /// Shares the directories of `other` under a separate reference count, so that threads don't contend for one
+    /// counter.
     init(sharing other: FileFolders) {
         values = other.values
         tombstones = other.tombstones
@@ -54,8 +55,8 @@ final class FileFolders: Sendable {
 
     // MARK: Records
 
-    /// The header of a key's record; `nil` when the file is missing.
-    /// - Throws: `.damaged` when there is none, or it doesn't fit the file.
+    /// The header of a key's record; `nil` if the file is missing.
+    /// - Throws: `.damaged` if the file has no header, or the header doesn't match the file.
     func header(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> RecordHeader? {
         try withFile(place, key) { file throws(StorageError) in
             let header = try FileFolders.header(of: file, place)
@@ -68,9 +69,9 @@ final class FileFolders: Sendable {
     func record(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> Record? {
         try withFile(place, key) { file throws(StorageError) in
             let header = try FileFolders.header(of: file, place)
-            // A damaged length must not lead to an allocation of gigabytes.
+            // A corrupt length must not cause an allocation of gigabytes.
             guard header.valueLength <= FileFolders.longestValue else { throw FileFolders.damaged("") }
-            // Reads one byte more than expected, so that a longer file is noticed without asking for its length.
+            // Reads one byte more than expected, to detect a longer file without querying its length.
             guard let value = try file.read(header.valueLength, atMost: header.valueLength + 1) else {
                 throw FileFolders.damaged("")
             }
@@ -98,7 +99,8 @@ final class FileFolders: Sendable {
         }
     }
 
-    /// The header from the attribute. Only regular files can have one: anything else in a record's place is damage.
+    /// Reads the header from the attribute. Only regular files can have one, so anything else at a record's path counts
+    /// as corruption.
     private static func header(of file: borrowing OpenFile, _ place: KeyIndex.Place) throws(StorageError)
         -> RecordHeader
     {
@@ -126,7 +128,7 @@ final class FileFolders: Sendable {
 
     static func metadataPrefix(_ partition: PartitionID) -> String { "partition.\(partition.rawValue)." }
 
-    /// The file that marks a wipe in progress; the next process that opens the folder completes it.
+    /// The name of the file that marks a wipe in progress. The next process that opens the backend completes the wipe.
     static func wipeMark(_ partition: PartitionID) -> String { "\(wipeMarkPrefix)\(partition.rawValue)" }
     static let wipeMarkPrefix = "wiping."
 

@@ -1,19 +1,19 @@
 import KVProtocols
 
-/// Some copies lose the extended attributes of files (`cp -r`, `rsync -a`, `tar`, many backup programs). The values are
-/// still there then, but their versions are unknown.
+/// Some ways of copying drop the extended attributes of files (`cp -r`, `rsync -a`, `tar`, many backup programs). The
+/// values survive, but their versions are unknown.
 extension FileLoader {
-    /// An attribute of the folder of tombstones, which nobody edits. Where it is missing, a copy has lost the
-    /// attributes, or an older program created the folder.
+    /// A marker attribute on the tombstone directory, which users do not edit. If it is missing, either a copy has
+    /// dropped the attributes, or an older version created the directory.
     private static let mark = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
-    /// With the mark present, fewer files without a header than this were edited one by one; other replicas have their
-    /// records.
+    /// If the marker is present and fewer files than this lack a header, they are assumed to have been edited
+    /// individually. Other replicas have their records.
     private static let fewest = 3
 
-    /// Refuses a folder in which most files have no header any more. Opens up to 64 files.
-    /// - Throws: `.damaged` with the commands that copy attributes.
+    /// Rejects a directory in which most files have lost their header. Opens up to 64 files.
+    /// - Throws: `.damaged`, with a message that lists the commands that copy attributes.
     func requireAttributes() throws(StorageError) {
         guard !folders.isNew else { return try leaveMark() }
         var (missing, whole) = (nameless, 0)
@@ -47,7 +47,7 @@ extension FileLoader {
         return try isMarked()
     }
 
-    /// Keys spread evenly over the folder.
+    /// A sample of keys, spread evenly over the directory.
     private func sample() -> [(key: Key, place: KeyIndex.Place)] {
         let each = max(1, FileLoader.sampleSize / partitions)
         let all = indexes.flatMap { $0.sample(each) }
@@ -60,7 +60,7 @@ extension FileLoader {
         do {
             try folder.setAttribute(FileLoader.mark, [1])
         } catch  where error.code == .full {
-            // The next opening creates the mark.
+            // The marker is created the next time that the backend is opened.
         }
     }
 }

@@ -1,16 +1,16 @@
 import KVProtocols
 
-/// Brings a folder into a clean state and lists its keys.
+/// Recovers a data directory to a clean state and indexes its keys.
 struct FileLoader {
     let folders: FileFolders
     let partitions: Int
     private(set) var indexes: [KeyIndex]
-    /// The number of the folder's entries that are no records: other files, links, folders.
+    /// The number of directory entries that are not records: other files, links and subdirectories.
     private(set) var ignored = 0
-    /// The number of files with a hashed name that don't name their key.
+    /// The number of files with a hashed name that lack the attribute with their key.
     private(set) var nameless = 0
 
-    /// Opens the folder. O(number of keys), without opening their files.
+    /// Opens the directory. O(number of keys), without opening their files.
     /// - Throws: `.unsupported`, `.readOnly`, `.full`, `.io`.
     init(_ path: String, partitions: Int) throws(StorageError) {
         folders = try FileFolders(path)
@@ -18,8 +18,8 @@ struct FileLoader {
         indexes = [KeyIndex](repeating: KeyIndex(), count: partitions)
         try sweep()
         try probe()
-        // Visible files may have been renamed by a process that ended before it synced, and the files they replace go
-        // next.
+        // A process may have renamed files and then died before it synced them. They must be durable before the next
+        // steps delete the files that they replace.
         try sync()
         try list()
         try requireAttributes()
@@ -40,7 +40,7 @@ struct FileLoader {
         for name in names { try folders.temporary.remove(name) }
     }
 
-    /// Tests whether the file system can do what the engine needs.
+    /// Tests whether the file system has the features that the backend needs.
     private func probe() throws(StorageError) {
         let name = "probe-\u{E9}"
         do throws(StorageError) {
@@ -48,7 +48,7 @@ struct FileLoader {
             try file.setAttribute(OpenFile.headerAttribute, [UInt8](repeating: 0, count: RecordHeader.length))
         } catch {
             do throws(StorageError) { try folders.temporary.remove(name) } catch {}
-            // A folder in use has shown that its file system is suitable, and must be readable on a full disk.
+            // A directory that is in use has already passed this test, and must remain readable on a full disk.
             if error.code == .full, try isInUse() { return }
             throw error
         }
@@ -67,7 +67,7 @@ struct FileLoader {
 
     private mutating func list() throws(StorageError) {
         try list(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
-        // Keys found in both folders lose one of their files, which has to wait until the folder has been read.
+        // A key that is in both directories loses one of its files, but only after the directory has been listed.
         var twice: [Key] = []
         try list(.tombstone) { index, key throws(StorageError) in
             if index.set(key, .tombstone) == .value { twice.append(key) }
@@ -75,7 +75,7 @@ struct FileLoader {
         for key in twice { indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewer(of: key)) }
     }
 
-    /// Hands every key of a folder to `note`, with the index of its partition.
+    /// Passes every key in a directory to `note`, with the index of its partition.
     private mutating func list(
         _ place: KeyIndex.Place, _ note: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -99,9 +99,9 @@ struct FileLoader {
         return !bytes.isEmpty && FileName.name(of: key) == name ? key : nil
     }
 
-    /// Keeps the newer of two records. A crash came between renaming a record into its place and removing its
-    /// predecessor from the other place. The batch was not acknowledged, so either is right, and the newer one is
-    /// preferred.
+    /// Keeps the newer of a key's two records. Both exist if a crash occurred between renaming a record into one
+    /// directory and removing its predecessor from the other. The batch was not acknowledged, so either record is
+    /// valid, and the newer one is preferred.
     private func keepNewer(of key: Key) throws(StorageError) -> KeyIndex.Place {
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)
@@ -135,7 +135,8 @@ struct FileLoader {
 }
 
 extension FileFolders {
-    /// Removes the files of `keys` and the partition's metadata, and last the mark, each step durable before the next.
+    /// Removes the files of `keys` and the partition's metadata, and then the wipe marker. Each step is durable before
+    /// the next one starts.
     func finishWipe(_ partition: PartitionID, _ keys: [Key]) throws(StorageError) {
         for key in keys {
             let name = FileName.name(of: key)
@@ -150,7 +151,7 @@ extension FileFolders {
         try synced([metadata])
     }
 
-    /// - Throws: `.poisoned` when one can't be synced.
+    /// - Throws: `.poisoned` if a directory can't be synced.
     func synced(_ folders: [Folder]) throws(StorageError) {
         for folder in folders {
             let code = folder.sync()
@@ -160,7 +161,7 @@ extension FileFolders {
 }
 
 extension StorageError {
-    /// A failed fsync.
+    /// The error for a failed fsync.
     static func poisoning(_ code: Int32, path: String) -> StorageError {
         let cause = StorageError.system(code, "", path: path).cause
         return StorageError(

@@ -1,19 +1,20 @@
 import KVProtocols
 
-/// The name of a key's file: the key itself wherever that is possible, so that `ls` lists keys.
+/// The name of a key's file: the key itself wherever possible, so that `ls` lists the keys.
 ///
-/// These are escaped as `%` and two upper-case hexadecimal digits: `%`, `/`, control characters, a `.` at the start
-/// (hidden names are not keys), and the first letter of `lost+found` (which file systems put into their root). A name
-/// longer than 255 bytes becomes `%~` and the SHA-256 of the key; `~` is no digit, so it can't be an escaped key.
+/// The following are escaped as `%` and two uppercase hexadecimal digits: `%`, `/`, control characters, a leading `.`
+/// (hidden files are not keys), and the first letter of `lost+found` (which file systems create in their root). A name
+/// longer than 255 bytes becomes `%~` and the SHA-256 of the key. `~` is not a digit, so such a name can't collide with
+/// an escaped key.
 enum FileName {
     static let longest = 255
     private static let hashPrefix = "%~"
     private static let digits = Array("0123456789ABCDEF".utf8)
 
-    /// The name of the file for `key`, without the key if that is too long.
+    /// The name of the file for `key`, which is a hash if the key is too long.
     static func name(of key: Key) -> String { withName(of: key) { String(cString: $0) } }
 
-    /// Runs `body` with the name as a C string, which most keys need no allocation for.
+    /// Runs `body` with the name as a C string. For most keys, this does not allocate.
     @inline(__always)
     static func withName<Result, Failure: Error>(
         of key: Key, _ body: (UnsafePointer<CChar>) throws(Failure) -> Result
@@ -27,7 +28,7 @@ enum FileName {
         }
     }
 
-    /// Whether the name is a hash, which doesn't show the key.
+    /// Whether the name is a hash instead of an escaped key.
     static func isHashed(_ name: String) -> Bool { name.utf8.starts(with: hashPrefix.utf8) }
 
     /// The key whose file has this name; `nil` for a name that no key has.
@@ -44,16 +45,16 @@ enum FileName {
             else { return nil }
             bytes.append(UInt8(high << 4 | low))
         }
-        // Only the canonical name counts: otherwise two files could claim one key.
+        // Only the canonical name is accepted, because two files could otherwise claim the same key.
         guard !bytes.isEmpty, bytes.count <= Key.maximumLength, isName(name, of: bytes),
             String(validating: bytes, as: UTF8.self) != nil
         else { return nil }
         return Key(unchecked: bytes)
     }
 
-    /// Whether the name from `withName` is a hash, which doesn't show the key.
+    /// Whether a name from `withName` is a hash instead of an escaped key.
     static func isHashed(_ name: UnsafePointer<CChar>) -> Bool {
-        // An escaped key never has a `~` behind a `%`.
+        // An escaped key never has a `~` after a `%`.
         name[0] == CChar(bitPattern: UInt8(ascii: "%")) && name[1] == CChar(bitPattern: UInt8(ascii: "~"))
     }
 

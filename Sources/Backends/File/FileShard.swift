@@ -1,10 +1,10 @@
 import KVProtocols
 import Synchronization
 
-/// The index of one partition under a lock of its own: readers of different partitions don't wait for each other.
+/// The index of one partition, with its own lock, so that readers of different partitions don't block each other.
 final class FileShard: Sendable {
     struct State {
-        /// `nil` once closed. All shards hold the same object, so that a reader needs only one lock.
+        /// `nil` once closed. Every shard refers to the same directories, so that a reader needs only one lock.
         var folders: FileFolders?
         var index: KeyIndex
     }

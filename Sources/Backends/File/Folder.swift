@@ -2,8 +2,8 @@ import CFileSystem
 import Glibc
 import KVProtocols
 
-/// An open directory. All files are reached through its descriptor and one plain name, never through a path or a
-/// symbolic link. It is closed when the last user releases it, so that a reader never meets a reused descriptor.
+/// An open directory. All files are accessed through its descriptor and a plain name, never through a path or a
+/// symbolic link. It is closed when the last reference is released, so that a reader never uses a recycled descriptor.
 final class Folder: Sendable {
     let path: String
     private let descriptor: Int32
@@ -27,8 +27,8 @@ final class Folder: Sendable {
 
     deinit { close(descriptor) }
 
-    /// Opens a file for reading; `nil` when there is none.
-    /// - Throws: `.damaged` when something else than a file has the name.
+    /// Opens a file for reading; `nil` if it does not exist.
+    /// - Throws: `.damaged` if the name refers to something other than a file.
     func file(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile? {
         // O_NONBLOCK: opening a named pipe must not wait.
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
@@ -47,7 +47,7 @@ final class Folder: Sendable {
         throw .system(code, "cannot open a file", path: "\(path)/\(String(cString: name))")
     }
 
-    /// Creates a file with mode 0600 for writing; there must be none.
+    /// Creates a file with mode 0600 for writing. It must not exist yet.
     func newFile(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard file >= 0 else {
@@ -56,7 +56,7 @@ final class Folder: Sendable {
         return OpenFile(descriptor: file, path: path)
     }
 
-    /// Opens a file to overwrite it, or a new one if it is missing or has a second name.
+    /// Opens a file to overwrite it. Creates a new file instead if it is missing or has a second hard link.
     /// - Parameter length: set to the file's length.
     func usedFile(_ name: UnsafePointer<CChar>, length: inout Int) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
@@ -73,8 +73,8 @@ final class Folder: Sendable {
         return try newFile(name)
     }
 
-    /// Whether the file can be overwritten under another name: it has no second name, still has its original owner and
-    /// mode, and takes at most `limit` bytes of the disk.
+    /// Whether the file can be overwritten under another name: it has no second hard link, still has its original owner
+    /// and mode, and occupies at most `limit` bytes on disk.
     func isReusable(_ name: UnsafePointer<CChar>, atMost limit: Int) -> Bool {
         var status = stat()
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && status.st_mode == S_IFREG | 0o600
@@ -82,7 +82,7 @@ final class Folder: Sendable {
     }
 
     /// Exchanges the names of two files atomically.
-    /// - Returns: `false` when the file system can't do that, and nothing was done.
+    /// - Returns: `false` if the file system does not support this. Nothing has changed in that case.
     func exchange(_ name: UnsafePointer<CChar>, with other: Folder, _ otherName: UnsafePointer<CChar>) -> Bool {
         renameat2(descriptor, name, other.descriptor, otherName, UInt32(KV_RENAME_EXCHANGE)) == 0
     }
@@ -108,7 +108,7 @@ final class Folder: Sendable {
     }
 
     /// Removes a file.
-    /// - Returns: whether there was one.
+    /// - Returns: whether the file existed.
     @discardableResult
     func remove(_ name: UnsafePointer<CChar>) throws(StorageError) -> Bool {
         if unlinkat(descriptor, name, 0) == 0 { return true }
@@ -122,14 +122,14 @@ final class Folder: Sendable {
         throw .system(errno, "cannot remove a directory", path: "\(path)/\(name)")
     }
 
-    /// Makes what was created, renamed and removed in this directory durable.
+    /// Makes the creations, renames and removals in this directory durable.
     /// - Returns: the error number; 0 for success.
     func sync() -> Int32 { OpenFile.sync(descriptor) }
 
-    /// Makes all writes to this folder's file system durable, by any process: one commit of its journal and one flush
-    /// of the disk, where syncing file by file takes one of each per file. Reports disk errors since this folder was
-    /// opened or since the last call.
-    /// - Returns: the error number; 0 for success; `nil` where the system has no call that reports errors reliably.
+    /// Makes all writes to this directory's file system durable, including those of other processes. This costs one
+    /// journal commit and one disk flush, whereas syncing files individually costs one of each per file. Reports the
+    /// disk errors since this directory was opened or since the last call.
+    /// - Returns: the error number; 0 for success; `nil` if the system has no call that reports errors reliably.
     func syncFileSystem() -> Int32? {
         guard Folder.syncReportsErrors else { return nil }
         while syncfs(descriptor) != 0 {
@@ -138,7 +138,7 @@ final class Folder: Sendable {
         return 0
     }
 
-    /// Whether syncfs(2) reports errors of single files, which Linux before 5.8 doesn't.
+    /// Whether syncfs(2) reports errors of individual files, which Linux before 5.8 doesn't.
     private static let syncReportsErrors: Bool = {
         var system = utsname()
         guard uname(&system) == 0 else { return false }
@@ -171,11 +171,11 @@ final class Folder: Sendable {
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
 
-    /// Calls `body` with the name of every regular file and whether its name is text; other entries only count.
-    /// - Returns: the number of entries that are not regular files or not text, without hidden ones.
+    /// Calls `body` with the name of every regular file whose name is valid UTF-8. Other entries are only counted.
+    /// - Returns: the number of other entries, excluding hidden ones.
     func forEachFile(_ body: (String) throws(StorageError) -> Void) throws(StorageError) -> Int {
-        // The copy needs a descriptor of its own, because reading a directory moves the position, which descriptors
-        // made by dup share.
+        // The listing needs a newly opened descriptor, because reading a directory moves the offset, which descriptors
+        // from `dup` share.
         let own = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard own >= 0 else { throw .system(errno, "cannot list the directory", path: path) }
         guard let stream = fdopendir(own) else {

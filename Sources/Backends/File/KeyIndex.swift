@@ -1,22 +1,22 @@
 import Glibc
 import KVProtocols
 
-/// The keys of one partition in ascending order, each with the place of its record: a list of chunks that hold their
-/// keys' bytes in one array, so that a key costs its own length and about 5 bytes.
+/// The keys of one partition in ascending order, each with the location of its record. The index is a list of chunks,
+/// each of which packs its keys into one byte array, so that a key costs its own length plus about 5 bytes.
 ///
-/// Looking up is O(log n); inserting and removing move at most the bytes of one chunk.
+/// A lookup is O(log n). An insertion or removal moves at most the bytes of one chunk.
 struct KeyIndex {
-    /// Where a key's record lies.
+    /// Where a key's record is stored.
     enum Place: Hashable {
-        /// A file directly in the folder.
+        /// A file directly in the data directory.
         case value
-        /// A file in the hidden folder of tombstones.
+        /// A file in the hidden tombstone directory.
         case tombstone
     }
 
     private static let largestChunk = 256
 
-    /// Ascending; none is empty.
+    /// In ascending order. No chunk is empty.
     private var chunks: [Chunk] = []
     private(set) var count = 0
     private(set) var tombstones = 0
@@ -28,8 +28,8 @@ struct KeyIndex {
         return chunks[chunk].holds(key, at: position) ? chunks[chunk].place(at: position) : nil
     }
 
-    /// Records the key's place.
-    /// - Returns: its previous place, if it had one.
+    /// Records the key's location.
+    /// - Returns: its previous location, if it had one.
     @discardableResult
     mutating func set(_ key: Key, _ place: Place) -> Place? {
         if chunks.isEmpty { chunks.append(Chunk()) }
@@ -50,7 +50,7 @@ struct KeyIndex {
         return nil
     }
 
-    /// - Returns: the place of the key that is now forgotten, if it had one.
+    /// - Returns: the location of the removed key, if it was present.
     @discardableResult
     mutating func remove(_ key: Key) -> Place? {
         let chunk = chunkIndex(for: key)
@@ -112,10 +112,10 @@ struct KeyIndex {
     }
 }
 
-/// Keys in one array of bytes.
+/// Keys packed into one byte array.
 private struct Chunk {
     private var bytes: [UInt8] = []
-    /// Per key: where it ends in `bytes`, times two, plus one for a tombstone.
+    /// For each key: its end offset in `bytes` times two, plus one if it is a tombstone.
     private var ends: [UInt32] = []
 
     var count: Int { ends.count }

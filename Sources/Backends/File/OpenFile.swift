@@ -6,11 +6,11 @@ import KVProtocols
 struct OpenFile: ~Copyable {
     /// The extended attribute with the 38 bytes of the record's header.
     static let headerAttribute = "user.kv.record"
-    /// The extended attribute with the key, where the file's name is a hash.
+    /// The extended attribute that holds the key if the file's name is a hash.
     static let keyAttribute = "user.kv.key"
 
     private let descriptor: Int32
-    /// The path of the file's folder, for errors; callers that know the file's name add it.
+    /// The path of the file's directory, for errors. Callers that know the file's name append it.
     let path: String
 
     init(descriptor: Int32, path: String) {
@@ -21,7 +21,7 @@ struct OpenFile: ~Copyable {
     deinit { close(descriptor) }
 
     /// The length in bytes.
-    /// - Throws: `.damaged` when it is no regular file.
+    /// - Throws: `.damaged` if this is not a regular file.
     func length() throws(StorageError) -> Int {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .system(errno, "cannot read a file", path: path) }
@@ -31,14 +31,14 @@ struct OpenFile: ~Copyable {
         return Int(status.st_size)
     }
 
-    /// The whole content of the file, which must have `count` bytes; `nil` when it has fewer, or more as far as reading
-    /// up to `limit` bytes shows.
+    /// Reads the whole file, which must have `count` bytes. Returns `nil` if it is shorter, or if reading up to `limit`
+    /// bytes shows that it is longer.
     func read(_ count: Int, atMost limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes: [UInt8]
         if limit <= OpenFile.shortRead {
-            // Copying a buffer into an array costs a third of filling the array in a closure, which looks up its type
-            // at run time.
+            // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up
+            // its type at run time.
             bytes = withUnsafeTemporaryAllocation(byteCount: limit, alignment: 8) { buffer in
                 Array(UnsafeRawBufferPointer(rebasing: buffer[..<fill(buffer, count, &code)]))
             }
@@ -84,7 +84,7 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Cuts off what lies behind `length` bytes.
+    /// Truncates the file to `length` bytes.
     func end(at length: Int) throws(StorageError) {
         while ftruncate(descriptor, off_t(length)) != 0 {
             guard errno == EINTR else { throw .system(errno, "cannot truncate a file", path: path) }
@@ -107,7 +107,7 @@ struct OpenFile: ~Copyable {
         throw .system(code, "cannot read an extended attribute", path: path)
     }
 
-    /// The record's header; `nil` when there is none or it can't be one.
+    /// The record's header; `nil` if it is missing or malformed.
     func header() throws(StorageError) -> RecordHeader? {
         try withUnsafeTemporaryAllocation(
             byteCount: RecordHeader.length, alignment: 8
@@ -119,7 +119,7 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Whether the error of reading an attribute means that there is none, or one too long to be the engine's.
+    /// Whether the error from reading an attribute means that it is missing, or too long to be the backend's.
     private static func saysNone(_ code: Int32) -> Bool {
         code == ENODATA || code == ERANGE
     }
@@ -139,20 +139,20 @@ struct OpenFile: ~Copyable {
         guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
     }
 
-    /// Asks the kernel to start writing, without waiting. When many files are to be synced, the first `sync` then
-    /// carries the journal's commit for all of them. Only a hint: `sync` alone decides and reports.
+    /// Starts writeback without waiting for it. If many files are to be synced, the first `sync` then commits the file
+    /// system's journal for all of them. This is only a hint: only `sync` guarantees durability and reports errors.
     func startWriting() {
         _ = sync_file_range(descriptor, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
     }
 
-    /// Makes content, attributes and length durable.
-    /// - Returns: the error number; 0 for success. A failure is never to be retried.
+    /// Makes the content, attributes and length durable.
+    /// - Returns: the error number; 0 for success. A failed sync must never be retried.
     func sync() -> Int32 { OpenFile.sync(descriptor) }
 
-    /// fsync that reaches the medium.
+    /// An fsync that reaches the storage medium.
     static func sync(_ descriptor: Int32) -> Int32 {
         while fsync(descriptor) != 0 {
-            // An interrupted call did nothing: this is the only failure that says nothing about the data.
+            // An interrupted call did nothing, so this is the only failure that implies nothing about the data.
             if errno != EINTR { return errno }
         }
         return 0
@@ -160,7 +160,7 @@ struct OpenFile: ~Copyable {
 }
 
 extension StorageError {
-    /// The contract's error for a failed system call.
+    /// Converts the error of a failed system call to the error that the backend contract specifies.
     static func system(_ code: Int32, _ doing: String, path: String) -> StorageError {
         let cause = String(cString: strerror(code))
         switch code {

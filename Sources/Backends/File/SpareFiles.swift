@@ -1,12 +1,12 @@
-/// Replaced files that wait in the temporary folder to be reused for another record.
+/// Replaced files that are kept in the temporary directory, to be reused for other records.
 ///
-/// On ext4, overwriting a file takes less than half the processor time and a third of the time of creating one and
-/// freeing another (docs/maintainers/internals.md).
+/// On ext4, overwriting a file takes less than half the CPU time and a third of the elapsed time of creating one file
+/// and freeing another (docs/maintainers/internals.md).
 struct SpareFiles {
     /// The maximum number of spare files.
     static let limit = 16_384
-    /// The maximum size of a spare file on the disk, in bytes. Larger ones are removed, so that all together take at
-    /// most 128 MiB.
+    /// The maximum disk usage of a spare file, in bytes. Larger files are removed, so that all spare files together
+    /// take at most 128 MiB.
     static let longest = 8_192
 
     private var names: [String] = []
@@ -15,7 +15,7 @@ struct SpareFiles {
 
     var count: Int { names.count - taken }
 
-    /// Takes the oldest spare file, because processes outside may still be reading newer ones.
+    /// Takes the oldest spare file, because other processes may still be reading newer ones.
     mutating func take() -> String? {
         guard taken < names.count else { return nil }
         defer { taken += 1 }

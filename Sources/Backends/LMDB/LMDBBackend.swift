@@ -4,12 +4,13 @@ public import KVProtocols
 
 import Glibc
 
-/// Stores records in one LMDB environment. This is the fastest engine for reads, which come from the page cache without
-/// a system call.
+/// Stores records in one LMDB environment. This is the fastest backend for reads, which come from the page cache
+/// without a system call.
 ///
-/// Files `data.mdb` and `lock.mdb` in the folder, readable with `mdb_dump` and `mdb_stat`. Default sync mode: a batch
-/// is one transaction, and `apply` returns after its fsync. The map is sparse and grows by itself. Each read has a read
-/// transaction only for its own duration, waits for nothing but a growing map, and copies a value once.
+/// The directory holds `data.mdb` and `lock.mdb`, which `mdb_dump` and `mdb_stat` can read. LMDB runs in its default
+/// sync mode: a batch is one transaction, and `apply` returns after its fsync. The map is sparse and grows
+/// automatically. A read holds a read transaction only for its own duration, blocks only while the map grows, and
+/// copies a value once.
 public final class LMDBBackend: StorageBackend {
     /// The entry for the registry: type `lmdb`, option `map_bytes`.
     public static let factory = BackendFactory(
@@ -35,8 +36,8 @@ public final class LMDBBackend: StorageBackend {
     private let partitions: Int
     private let environment: LMDBEnvironment
 
-    /// Opens the folder, or creates the environment in it.
-    /// - Throws: `.inUse`, `.damaged`, `.foreign`, `.readOnly`, `.full`, `.invalid` for an illegal option, `.io`.
+    /// Opens the environment in the directory, or creates it.
+    /// - Throws: `.inUse`, `.damaged`, `.foreign`, `.readOnly`, `.full`, `.invalid` for an invalid option, `.io`.
     public init(_ context: BackendContext) throws(StorageError) {
         partitions = context.partitions
         guard 1...Slot.count ~= partitions else {
@@ -46,7 +47,7 @@ public final class LMDBBackend: StorageBackend {
         environment = try LMDBEnvironment(path: context.path, mapSize: mapSize)
     }
 
-    /// See `StorageBackend.read`. O(log n), from the page cache if it is there.
+    /// See `StorageBackend.read`. O(log n), without disk I/O if the record is in the page cache.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try find(partition, key) { LMDBLayout.record($1, of: $0) }
     }
@@ -56,8 +57,8 @@ public final class LMDBBackend: StorageBackend {
         try find(partition, key, needing: RecordHeader.length) { LMDBLayout.header($1)?.version }
     }
 
-    /// The result of `body` for the LMDB key and value of a record; `nil` when there is none.
-    /// - Throws: `.damaged` when `body` returns none.
+    /// The result of `body` for the LMDB key and value of a record; `nil` if there is no such record.
+    /// - Throws: `.damaged` if `body` returns `nil`.
     @inline(__always)
     private func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result?
@@ -89,7 +90,7 @@ public final class LMDBBackend: StorageBackend {
     private func page(_ request: ScanRequest, _ transaction: OpaquePointer) throws(LMDBError) -> ScanPage {
         let cursor = try LMDBCursor(transaction, environment.database)
         defer { cursor.close() }
-        // Below this key there are no records; in partition 0 there is metadata.
+        // No record sorts below this key. In partition 0, that range holds the metadata.
         let lowest = max(Key(unchecked: request.prefix), Key(unchecked: LMDBLayout.lowestKey))
         let start = request.after.map { max($0, lowest) } ?? lowest
         var found = try LMDBLayout.withKey(request.partition, start.bytes) { key throws(LMDBError) in
@@ -99,7 +100,7 @@ public final class LMDBBackend: StorageBackend {
         var bytes = 0
         while let (stored, value) = found, LMDBLayout.isKey(stored, of: request.partition) {
             let key = LMDBLayout.key(stored)
-            // A start key that was truncated to the longest key may lie below the first wanted key.
+            // A start key that was truncated to the maximum key length may sort below the first requested key.
             guard key.hasPrefix(request.prefix) else { break }
             if let after = request.after, key <= after {
                 found = try cursor.next()
@@ -123,7 +124,7 @@ public final class LMDBBackend: StorageBackend {
         return ScanPage(entries: entries, isLast: true)
     }
 
-    /// See `StorageBackend.apply`. One transaction, all or nothing; one fsync and one write of the root.
+    /// See `StorageBackend.apply`. One atomic transaction, which costs one fsync and one write of the meta page.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
@@ -150,7 +151,7 @@ public final class LMDBBackend: StorageBackend {
         return bytes
     }
 
-    /// See `StorageBackend.statistics`. Exact, O(entries of metadata).
+    /// See `StorageBackend.statistics`. Exact, O(number of metadata entries).
     public func statistics() throws(StorageError) -> BackendStatistics {
         try environment.statistics()
     }

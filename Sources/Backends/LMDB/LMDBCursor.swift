@@ -15,12 +15,12 @@ struct LMDBCursor {
 
     func close() { mdb_cursor_close(handle) }
 
-    /// Goes to the first entry whose key is `key` or more.
+    /// Moves to the first entry whose key is greater than or equal to `key`.
     func seek(notBelow key: inout MDB_val) throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         try get(&key, MDB_SET_RANGE)
     }
 
-    /// Goes to the next entry; after a removal, to the one that followed the removed one.
+    /// Moves to the next entry. After a removal, that is the entry that followed the removed one.
     func next() throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         var key = MDB_val()
         return try get(&key, MDB_NEXT)

@@ -7,14 +7,14 @@ import Glibc
 extension LMDBEnvironment {
     private static let newFileName = ".backend-new.mdb"
 
-    /// Creates `data.mdb` with its two root pages, under another name until it is complete and durable. LMDB itself
-    /// would write them in place, and could never open the file again after a power cut or a full disk left only a part
-    /// of them.
+    /// Creates `data.mdb` with its two meta pages, under a temporary name until it is complete and durable. LMDB itself
+    /// would write the pages in place, and could never open the file again if a power failure or a full disk left them
+    /// incomplete.
     static func createIfMissing(_ path: String, mapSize: Int) throws(LMDBError) {
         var status = stat()
         if lstat("\(path)/data.mdb", &status) == 0 {
-            // A dangling link and an empty file are errors, not reasons to begin anew: an unfinished database has
-            // another name.
+            // A dangling link or an empty file is an error, not a reason to start from scratch, because an unfinished
+            // database has a different name.
             guard stat("\(path)/data.mdb", &status) == 0 else { throw LMDBError(code: errno) }
             guard status.st_size > 0 else { throw .cutOff }
             return
@@ -26,7 +26,7 @@ extension LMDBEnvironment {
             try create(file, mapSize: mapSize)
             guard rename(file, "\(path)/data.mdb") == 0 else { throw LMDBError(code: errno) }
         } catch {
-            // The next attempt removes it as well.
+            // If this fails, the next attempt removes the file.
             unlink(file)
             throw error
         }
@@ -35,8 +35,8 @@ extension LMDBEnvironment {
     /// The approximate length that LMDB gives its reader table.
     private static let tableBytes = 12 << 10
 
-    /// Allocates disk space for the reader table. LMDB maps the file and leaves allocation to the first change of each
-    /// page; on a full disk that change ends the process (SIGBUS).
+    /// Allocates disk space for the reader table. LMDB maps the file, so each page is allocated only when it is first
+    /// modified. On a full disk, that would crash the process (SIGBUS).
     /// - Throws: `ENOSPC`.
     static func prepareTable(_ path: String) throws(LMDBError) {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
@@ -55,7 +55,7 @@ extension LMDBEnvironment {
         guard kv_write_in_place(descriptor) != 0 || !isWhole else { return }
         let zeros = [UInt8](repeating: 0, count: max(tableBytes, Int(status.st_size)))
         guard pwrite(descriptor, zeros, zeros.count, 0) == zeros.count else {
-            // A partial write means that there was no room for the rest.
+            // A partial write means that there was no space for the rest.
             throw LMDBError(code: errno == EDQUOT ? EDQUOT : ENOSPC)
         }
     }

@@ -3,16 +3,16 @@ import CLMDB
 import KVProtocols
 
 extension LMDBEnvironment {
-    /// The first format kept metadata in a database of its own, whose root is an entry of the unnamed one.
+    /// The first format kept metadata in a separate database, whose root is an entry in the unnamed database.
     private static let firstMetadataName = "metadata"
 
-    /// Opens the unnamed database. One of the first format is brought into the present one, as a whole or not at all.
+    /// Opens the unnamed database. A database in the first format is migrated atomically to the current format.
     static func openDatabase(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
         while true {
             do throws(LMDBError) {
                 return try attemptToOpen(environment)
             } catch {
-                // The map of a large file is as long as the file: there is no room to move anything.
+                // The map of a large file is only as long as the file, which leaves no space for the migration.
                 guard error.isMapFull else { throw error }
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
@@ -21,7 +21,7 @@ extension LMDBEnvironment {
         }
     }
 
-    /// The next size of a map.
+    /// The size to which a map of `size` bytes grows.
     static func grown(_ size: Int) -> Int { size + min(size, largestMapStep) }
 
     private static func attemptToOpen(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
@@ -41,8 +41,8 @@ extension LMDBEnvironment {
         return database
     }
 
-    /// Opens the database without writing; `nil` when it has the first format. A database with unreadable pages doesn't
-    /// count as one of these: that format is old, and the readable part is of use.
+    /// Opens the database without writing; `nil` if it is in the first format. A database with unreadable pages is
+    /// assumed to be in the current format, because the first format is old, and the readable part is still useful.
     private static func openPresent(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi? {
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
@@ -69,7 +69,8 @@ extension LMDBEnvironment {
         let code = mdb_dbi_open(transaction, firstMetadataName, 0, &old)
         if code == MDB_NOTFOUND { return }
         try LMDBError.check(code)
-        // The entries are copied before anything is written, because a write may reuse the page that LMDB shows.
+        // The entries are copied before anything is written, because a write may reuse the page that LMDB's pointers
+        // refer to.
         var entries: [(key: [UInt8], value: [UInt8])] = []
         let cursor = try LMDBCursor(transaction, old)
         var found = try [0 as UInt8].withValue { key throws(LMDBError) in try cursor.seek(notBelow: &key) }

@@ -7,12 +7,12 @@ import Glibc
 extension LMDBEnvironment {
     /// The database in which LMDB lists free pages.
     private static let freeList: MDB_dbi = 0
-    /// The number of root pages at the beginning of the file.
+    /// The number of meta pages at the beginning of the file.
     private static let rootPages = 2
-    /// A reader that holds more bytes of the file than this is reported to people.
+    /// A reader that pins more than this many bytes of the file is reported to the operator.
     private static let worthMentioning = 256 << 20
 
-    /// LMDB and the file system maintain all figures except the number of metadata entries, which are counted.
+    /// LMDB and the file system maintain all statistics except the number of metadata entries, which is counted here.
     func statistics() throws(StorageError) -> BackendStatistics {
         try read { transaction throws(LMDBError) in try statistics(transaction) }
     }
@@ -48,7 +48,7 @@ extension LMDBEnvironment {
         return statistics
     }
 
-    /// A notice about space that another program's reader keeps from being reused, if it is worth mentioning.
+    /// The space that another program's reader keeps from being reused, with a notice if it is large enough to report.
     private func held(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (bytes: Int, notice: String) {
         guard free >= LMDBEnvironment.worthMentioning,
             let reader = LMDBForeignReader.oldest(in: mdb_txn_env(transaction))
@@ -64,8 +64,8 @@ extension LMDBEnvironment {
         )
     }
 
-    /// The free list has an entry for each commit that freed pages, with their number and the pages themselves. Pages
-    /// freed after a reader began are kept for it.
+    /// The free list has an entry for each commit that freed pages, which holds the number of pages and then their
+    /// list. Pages that were freed after a reader began are retained for that reader.
     private func bytesFreed(since commit: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
         let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeList)
         defer { cursor.close() }

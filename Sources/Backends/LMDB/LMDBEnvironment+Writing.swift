@@ -6,8 +6,9 @@ import Synchronization
 import Glibc
 
 extension LMDBEnvironment {
-    /// Runs `body` in a write transaction and commits it; when the map is full, grows the map and runs `body` again.
-    /// - Throws: `.full` when the disk is full, `.poisoned` after a failed commit, else what LMDB said to `body`.
+    /// Runs `body` in a write transaction and commits it. If the map is full, grows the map and runs `body` again.
+    /// - Throws: `.full` if the disk is full, `.poisoned` after a failed commit, and otherwise the error that `body`
+    ///   got from LMDB.
     func write(_ body: (OpaquePointer) throws(LMDBError) -> Void) throws(StorageError) {
         try writer.withLock { _ throws(StorageError) in
             guard !isFrozen else { throw frozen }
@@ -21,7 +22,7 @@ extension LMDBEnvironment {
         }
     }
 
-    /// - Returns: whether it was committed; `false` when the map is full.
+    /// - Returns: whether the transaction was committed; `false` if the map is full.
     private func attempt(
         _ body: (OpaquePointer) throws(LMDBError) -> Void, in environment: OpaquePointer
     ) throws(StorageError) -> Bool {
@@ -44,10 +45,10 @@ extension LMDBEnvironment {
         } catch {
             guard !error.isUnreadable else { throw freeze() }
             if error.isMapFull { return false }
-            // LMDB finds corruption while it updates the free list, before it writes the root.
+            // LMDB finds corruption while it updates the free list, before it writes the meta page.
             if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
-            // Pages of a transaction never replace pages in use, so a transaction that ran out of space before its root
-            // was written left nothing behind. If writing the root had failed, LMDB would refuse the next transaction.
+            // A transaction never overwrites pages in use, so it had no effect if it ran out of space before its meta
+            // page was written. If writing the meta page had failed, LMDB would reject the next transaction.
             if let full = lackOfSpace(error, environment), canBegin(environment) {
                 throw full.storageError("cannot commit the batch", path: path)
             }
@@ -61,8 +62,8 @@ extension LMDBEnvironment {
         return true
     }
 
-    /// Looks for the slots of dead readers every second: a process killed while it read leaves its slot behind, and no
-    /// page that it saw would be reused. A failure is harmless, as the search is repeated.
+    /// Clears the slots of dead readers, once a second. A process that is killed during a read leaves its slot behind,
+    /// and no page in its snapshot would ever be reused. A failure is harmless, because the check is repeated.
     private func forgetDeadReaders(of environment: OpaquePointer) {
         let now = ContinuousClock.now
         guard now >= nextReaderCheck else { return }
@@ -70,7 +71,7 @@ extension LMDBEnvironment {
         mdb_reader_check(environment, nil)
     }
 
-    /// Commits, and counts the commit for readers; see `begin`.
+    /// Commits, and updates the commit counters that readers check; see `begin`.
     private func commit(_ transaction: OpaquePointer?) throws(LMDBError) {
         begunCommits.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
@@ -82,7 +83,7 @@ extension LMDBEnvironment {
         try LMDBError.check(code)
     }
 
-    /// The error that explains why there is no space; `nil` if that was not the reason.
+    /// The out-of-space error that caused `error`; `nil` if it had another cause.
     private func lackOfSpace(_ error: LMDBError, _ environment: OpaquePointer) -> LMDBError? {
         if error.isDiskFull { return error }
         // The space may be free again by now.
@@ -90,15 +91,15 @@ extension LMDBEnvironment {
         return error.code == EIO ? shortage(environment) : nil
     }
 
-    /// The reason why the file can hardly grow, if there is one.
+    /// The error that keeps the file from growing by even a small amount, if there is one.
     private func shortage(_ environment: OpaquePointer) -> LMDBError? {
         var file: mdb_filehandle_t = -1
         var disk = statvfs()
         guard mdb_env_get_fd(environment, &file) == MDB_SUCCESS, fstatvfs(file, &disk) == 0 else { return nil }
         let free: UInt64 = FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
         if free < LMDBEnvironment.hardlyAnySpace { return LMDBError(code: ENOSPC) }
-        // The file system's figures include neither quotas nor file size limits. Anything that this adds to the file is
-        // overwritten later.
+        // The file system's statistics reflect neither quotas nor file size limits. Anything that this test adds to the
+        // file is overwritten later.
         var status = stat()
         guard fstat(file, &status) == 0 else { return nil }
         let result = LMDBError(code: posix_fallocate(file, status.st_size, off_t(LMDBEnvironment.hardlyAnySpace)))
@@ -132,16 +133,17 @@ extension LMDBEnvironment {
             cause: String(cString: mdb_strerror(error.code)), path: path)
     }
 
-    /// Makes the file as long as its highest page, which LMDB skips when a transaction allocated and freed it.
+    /// Extends the file to cover its highest page, which LMDB does not write if a transaction both allocated and freed
+    /// it.
     private func coverFile(of environment: OpaquePointer) throws(LMDBError) {
         let end = try LMDBEnvironment.neededBytes(environment)
-        // No process truncates the file while it is open, so what it once covered needs no second check.
+        // No process truncates the file while it is open, so a length that was covered once needs no second check.
         guard end > coveredBytes else { return }
         try LMDBEnvironment.extendFile(of: environment)
         coveredBytes = end
     }
 
-    /// Extends the file to the number of pages that its root counts.
+    /// Extends the file to the number of pages that its meta page records.
     static func extendFile(of environment: OpaquePointer) throws(LMDBError) {
         var file: mdb_filehandle_t = -1
         try LMDBError.check(mdb_env_get_fd(environment, &file))
@@ -160,9 +162,9 @@ extension LMDBEnvironment {
         return try information.pageCount() * Int(pages.ms_psize)
     }
 
-    // MARK: Exclusive states
+    // MARK: Exclusive access
 
-    /// Replaces the map by a larger one, when no transaction of this process is active.
+    /// Replaces the map with a larger one, while no transaction of this process is active.
     private func grow() throws(StorageError) {
         let environment = try usableHandle()
         try withoutReaders { () throws(StorageError) in
@@ -170,7 +172,7 @@ extension LMDBEnvironment {
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
                 let code = mdb_env_set_mapsize(environment, LMDBEnvironment.grown(information.me_mapsize))
-                // A failed replacement leaves no map at all: the old size may still fit the address space.
+                // A failed resize leaves no map at all. The old size may still fit into the address space.
                 if code != MDB_SUCCESS {
                     isBroken = mdb_env_set_mapsize(environment, information.me_mapsize) != MDB_SUCCESS
                 }
@@ -181,7 +183,7 @@ extension LMDBEnvironment {
         }
     }
 
-    /// Closes everything; waits for readers and the writer. Repeating it is harmless.
+    /// Waits for the readers and the writer, and closes the environment. Idempotent.
     func shut() {
         writer.withLock { _ in
             withoutReaders {
@@ -195,7 +197,7 @@ extension LMDBEnvironment {
         }
     }
 
-    /// Runs `body` while holding every reader's lock, with no read transaction left.
+    /// Runs `body` while holding every reader's lock, after releasing all read transactions.
     private func withoutReaders<Failure: Error>(
         from index: Int = 0, _ body: () throws(Failure) -> Void
     ) throws(Failure) {

@@ -5,16 +5,17 @@ import Synchronization
 
 import Glibc
 
-/// An open environment: read transactions from a small pool, one write transaction at a time, a map that grows.
+/// An open LMDB environment, with a small pool of read transactions, one write transaction at a time, and a map that
+/// grows as needed.
 ///
 /// `@unchecked Sendable`: once `init` has returned, `handle` and `isBroken` change only while `writer` and the locks of
-/// all `readers` are held, and are read while `writer` or the lock of one reader is; `coveredBytes`, `isFrozen` and
-/// `nextReaderCheck` belong to `writer`; the rest is constant or atomic.
+/// all `readers` are held, and are read while `writer` or the lock of one reader is held. `writer` guards
+/// `coveredBytes`, `isFrozen` and `nextReaderCheck`. The rest is constant or atomic.
 final class LMDBEnvironment: @unchecked Sendable {
-    /// The map doubles up to this size and grows in steps of it from there.
+    /// The map doubles until it reaches this size, and then grows in steps of this size.
     static let largestMapStep = 64 << 30
 
-    /// Below this many free bytes a partial write is put down to a full disk.
+    /// With fewer free bytes than this, a partial write is attributed to a full disk.
     static let hardlyAnySpace: UInt64 = 1 << 20
 
     let path: String
@@ -26,15 +27,15 @@ final class LMDBEnvironment: @unchecked Sendable {
     var handle: OpaquePointer?
     /// The map could not be replaced, so nothing can be read.
     var isBroken = false
-    /// A block could not be read during a write: no more writes are possible, and the environment can't be closed.
-    /// Reads go on. Used while `writer` is held.
+    /// A block could not be read during a write, so no more writes are possible, and the environment can't be closed.
+    /// Reads continue to work. Guarded by `writer`.
     var isFrozen = false
-    /// The known minimum length of the file. Used while `writer` is held.
+    /// The known minimum length of the file. Guarded by `writer`.
     var coveredBytes = 0
-    /// When the slots of dead readers are searched for again. Used while `writer` is held.
+    /// The time of the next check for the slots of dead readers. Guarded by `writer`.
     var nextReaderCheck = ContinuousClock.now
     let isPoisoned = Atomic<Bool>(false)
-    /// The numbers of commits that have begun and that have ended, for `begin`.
+    /// The number of commits that have begun, and the number that have ended. See `begin`.
     let begunCommits = Atomic<UInt64>(0)
     let endedCommits = Atomic<UInt64>(0)
     let writer = Mutex<Void>(())
@@ -42,7 +43,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     let folder: LMDBFolder
 
     /// Opens or creates the environment in `path`.
-    /// - Throws: `.inUse` when this process has it open already, `.damaged` when the file was cut off.
+    /// - Throws: `.inUse` if this process already has it open, `.damaged` if the file is truncated.
     init(path: String, mapSize: Int) throws(StorageError) {
         self.path = path
         folder = try LMDBFolder(claiming: path)
@@ -73,7 +74,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             // its object instead of to a thread, so that a pool can hold it.
             try LMDBGuard.open(handle, path: path, flags: MDB_NOTLS)
             try LMDBFolder.sync(path)
-            // A process killed during a commit may leave a root that is visible but not on the disk yet.
+            // A process that is killed during a commit may leave a meta page that is visible but not yet durable.
             try LMDBError.check(mdb_env_sync(handle, 1))
             try LMDBPageCheck.run(handle)
             try extendFile(of: handle)
@@ -88,12 +89,12 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     // MARK: Reading
 
-    /// Runs `body` in a read transaction that shows the newest committed state.
+    /// Runs `body` in a read transaction that sees the latest committed state.
     @inline(__always)
     func read<Result: Sendable>(
         _ body: (OpaquePointer) throws(LMDBError) -> Result
     ) throws(StorageError) -> Result {
-        // Threads start their search at different readers, so that each usually finds its own one free.
+        // Threads start their search at different readers, so that each thread usually finds its first choice free.
         let first = LMDBEnvironment.threadNumber % LMDBReaders.count
         let result = try readers.reader(first).pointee.transaction.withLockIfAvailable {
             transaction throws(StorageError) in try read(with: &transaction, body)
@@ -150,21 +151,22 @@ final class LMDBEnvironment: @unchecked Sendable {
         do throws(LMDBError) {
             return try body(active)
         } catch {
-            // After some errors LMDB takes no more calls with the transaction.
+            // After some errors, LMDB rejects all further calls on the transaction.
             transaction.end()
             throw error.storageError("cannot read the database", path: path)
         }
     }
 
-    /// Begins to read the newest committed state.
+    /// Begins a read transaction on the latest committed state.
     ///
-    /// LMDB reads the number of the newest commit and then copies its root, which alternates between two places. A
-    /// thread that is held up in between for more than a commit may copy the root of a commit still in progress, whole
-    /// or in part: it would see a state that the next read does not, or that never existed. So the transaction counts
-    /// only if no second commit began meanwhile. A single commit in progress throughout does no harm: it writes the
-    /// other root.
+    /// LMDB reads the number of the latest commit and then copies its meta page, which alternates between two
+    /// locations. A thread that stalls between these steps for longer than one commit may copy all or part of the meta
+    /// page of a commit that is still in progress. It would then see a state that the next read does not see, or that
+    /// never existed. The transaction is therefore valid only if no second commit began during these steps. A single
+    /// commit that is in progress throughout is harmless, because it writes the other meta page.
     ///
-    /// If no commit is in progress at all, the transaction shows the last one, and serves until the next one begins.
+    /// If no commit is in progress at all, the transaction sees the last commit, and is reused until the next one
+    /// begins.
     @inline(never)
     private func begin(
         _ transaction: inout LMDBReader.Transaction, in environment: OpaquePointer

@@ -8,7 +8,7 @@ import Glibc
 struct LMDBError: Error {
     var code: Int32
 
-    /// The file is shorter than its root says. Reading a missing page would end the process (SIGBUS).
+    /// The file is shorter than its meta page specifies. Reading a missing page would crash the process (SIGBUS).
     static let cutOff = LMDBError(code: .min)
 
     /// See `LMDBPageCheck`.
@@ -44,7 +44,7 @@ struct LMDBError: Error {
         ].contains(code)
     }
 
-    /// The error that the contract prescribes.
+    /// Converts this error to the one that the backend contract specifies.
     func storageError(_ doing: String, path: String) -> StorageError {
         let text = String(cString: mdb_strerror(code))
         switch code {

@@ -4,8 +4,8 @@ import Synchronization
 
 import Glibc
 
-/// The list of folders that are open in this process. A process must not open an environment twice: closing one handle
-/// would drop the file locks of the other.
+/// An entry in the list of directories that are open in this process. A process must not open an environment twice,
+/// because closing one handle would release the file locks of the other.
 struct LMDBFolder: Sendable {
     private struct Identity: Hashable {
         var device: UInt64
@@ -15,8 +15,8 @@ struct LMDBFolder: Sendable {
     private static let open = Mutex<Set<Identity>>([])
     private let identity: Identity
 
-    /// Adds the folder to the list.
-    /// - Throws: `.inUse` when it is already open, `.io` or `.readOnly` when it can't be used.
+    /// Adds the directory to the list.
+    /// - Throws: `.inUse` if it is already open, `.io` or `.readOnly` if it can't be used.
     init(claiming path: String) throws(StorageError) {
         var status = stat()
         guard stat(path, &status) == 0, access(path, W_OK) == 0 else {

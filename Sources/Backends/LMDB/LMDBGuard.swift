@@ -4,7 +4,7 @@ import CLMDB
 
 import Glibc
 
-/// Makes calls of LMDB return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
+/// Makes LMDB calls return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
 enum LMDBGuard {
     /// For guarded calls that only read.
     static let key = kv_faults_read_key()
@@ -32,8 +32,8 @@ enum LMDBGuard {
         guard fcntl(file, F_SETFD, FD_CLOEXEC) == 0 else { throw LMDBError(code: errno) }
     }
 
-    /// Whether these bytes of the map can be read now. They stay in memory long enough to be copied, unless the system
-    /// reclaims their page within that moment.
+    /// Whether these bytes of the map are readable now. They stay in memory long enough to be copied, unless the kernel
+    /// reclaims their page in that short interval.
     static func canRead(_ value: MDB_val, atMost count: Int = .max) -> Bool {
         kv_guarded_look(key, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
     }

@@ -14,11 +14,11 @@ import KVProtocols
 enum LMDBLayout {
     static let prefixLength = 2
     static let longestKey = prefixLength + Key.maximumLength
-    /// The lowest first byte of a key: where the records of a partition begin.
+    /// The lowest possible first byte of a key, which is where the records of a partition begin.
     static let lowestKey: [UInt8] = [1]
     private static let checksumLength = 4
 
-    /// Runs `body` with the LMDB key of a record; `tail` is cut off at the longest legal key.
+    /// Runs `body` with the LMDB key of a record. `tail` is truncated to the maximum key length.
     @inline(__always)
     static func withKey<Result, Failure: Error>(
         _ partition: PartitionID, _ tail: [UInt8], _ body: (inout MDB_val) throws(Failure) -> Result
@@ -49,7 +49,7 @@ enum LMDBLayout {
         Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: stored.bytes[prefixLength...])))
     }
 
-    /// The header, if the value has the length that it names.
+    /// The header, if the value has the length that the header specifies.
     @inline(__always)
     static func header(_ stored: MDB_val) -> RecordHeader? {
         let bytes = stored.bytes
@@ -59,7 +59,7 @@ enum LMDBLayout {
         return header
     }
 
-    /// The verified record of the key whose LMDB key is `wanted`; `nil` when it fails. One copy of the value.
+    /// The verified record of the key whose LMDB key is `wanted`; `nil` if verification fails. Copies the value once.
     @inline(__always)
     static func record(_ stored: MDB_val, of wanted: MDB_val) -> Record? {
         kv_prefetch(stored.mv_data, stored.mv_size)
@@ -87,7 +87,8 @@ enum LMDBLayout {
         ]
     }
 
-    /// The part of a metadata key that the checksum covers: all but the mark, which the first format did not have.
+    /// The part of a metadata key that the checksum covers: all but `metadataMark`, which the first format did not
+    /// have.
     private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataMark.count)) }
 
     static func metadataValue(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
@@ -95,7 +96,7 @@ enum LMDBLayout {
         return (0..<checksumLength).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
     }
 
-    /// The verified value; `nil` when it fails.
+    /// The verified value; `nil` if verification fails.
     static func metadata(_ stored: MDB_val, key: [UInt8]) -> [UInt8]? {
         let bytes = stored.bytes
         guard bytes.count >= checksumLength else { return nil }

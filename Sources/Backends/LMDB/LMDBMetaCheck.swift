@@ -1,10 +1,10 @@
 #if LMDB
 import Glibc
 
-/// Checks the two meta pages before LMDB sees them. It trusts their numbers: it would try to map a file that claims to
-/// be petabytes long and report a lack of memory, or silently open the older of the two states.
+/// Checks the two meta pages before LMDB reads them. LMDB trusts their fields: it would try to map a file that claims
+/// to be petabytes long and report that it is out of memory, or silently open the older of the two states.
 enum LMDBMetaCheck {
-    /// The commit numbers are neighbours, or three apart after a meta page was lost to a failed sync.
+    /// The two commit numbers are consecutive, or three apart if a failed sync lost a meta page.
     private static let largestCommitGap: UInt64 = 3
 
     /// After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map, the tree of free
@@ -34,7 +34,7 @@ enum LMDBMetaCheck {
     }
 
     /// A file that is unreadable, too short or of another kind is left for LMDB to report.
-    /// - Throws: `.torn` or `.cutOff` for numbers that LMDB cannot have written.
+    /// - Throws: `.torn` or `.cutOff` for values that LMDB cannot have written.
     static func run(_ path: String) throws(LMDBError) {
         let file = open("\(path)/data.mdb", O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw LMDBError(code: errno) }
@@ -47,7 +47,8 @@ enum LMDBMetaCheck {
         guard first.isOfThisLibrary, second.isOfThisLibrary, first.pageLength == second.pageLength,
             512...65_536 ~= first.pageLength
         else { throw .torn }
-        // Commits write the pages in turn. Before the first commit, both have the number 0 and count only themselves.
+        // Commits alternate between the two pages. Before the first commit, both have the commit number 0, and they are
+        // the only pages in use.
         let (older, newer) = first.commit < second.commit ? (first, second) : (second, first)
         guard first.commit % 2 == 0, second.commit % 2 == 1 || newer.commit == 0 && second.lastPage == 1,
             newer.commit - older.commit <= largestCommitGap
@@ -55,7 +56,7 @@ enum LMDBMetaCheck {
         try requireLength(of: newer, fileLength: UInt64(status.st_size))
     }
 
-    /// A sound file may lack pages at its end, but each of them has an entry of eight bytes in the free list.
+    /// A valid file may lack pages at its end, but each of those has an eight-byte entry in the free list.
     private static func requireLength(of meta: Meta, fileLength: UInt64) throws(LMDBError) {
         let stored = fileLength / UInt64(meta.pageLength)
         let listPages = min(meta.free.leafPages, stored) + min(meta.free.overflowPages, stored)

@@ -1,10 +1,10 @@
 #if LMDB
-/// One page of a database as LMDB writes it (data version 1, 64 bits, in the machine's byte order):
+/// One page of a database as LMDB writes it (data version 1, 64-bit, native byte order):
 ///
 ///     header  u64 page number, u16 unused, u16 flags, u16 end of the offsets, u16 beginning of the nodes
-///     offsets u16 for each node, in the order of the keys
-///     node    u32 length of the value, u16 flags, u16 length of the key; the key; the value, or where it lies
-///             in a branch the first six bytes are the number of the page below, and nothing follows the key
+///     offsets u16 for each node, in key order
+///     node    u32 length of the value, u16 flags, u16 length of the key; the key; the value, or its location
+///             in a branch the first six bytes are the number of the child page, and nothing follows the key
 struct LMDBPage {
     static let headerLength = 16
     private static let nodeLength = 8
@@ -18,7 +18,7 @@ struct LMDBPage {
     let bytes: UnsafeRawBufferPointer
 
     var number: UInt64 { load(0) }
-    /// `nil` for a page that no tree has.
+    /// `nil` for a kind of page that does not occur in a tree.
     var kind: Kind? { Kind(rawValue: load(10)) }
 
     /// In the first page of an overflow value: how many pages the value occupies.
@@ -28,7 +28,7 @@ struct LMDBPage {
     private var beginning: Int { Int(load(14) as UInt16) }
     var count: Int { (end - LMDBPage.headerLength) / 2 }
 
-    /// Whether its header describes offsets that lie before the nodes.
+    /// Whether the header is well formed: the offsets end before the nodes begin.
     var isOrderly: Bool {
         end >= LMDBPage.headerLength && end % 2 == 0 && end <= beginning && beginning <= bytes.count
     }
@@ -37,20 +37,20 @@ struct LMDBPage {
         bytes.loadUnaligned(fromByteOffset: offset, as: Number.self)
     }
 
-    /// A node whose key and value lie within the page.
+    /// A node whose key and value are within the bounds of the page.
     struct Node {
         let key: UnsafeRawBufferPointer
         let value: UnsafeRawBufferPointer
-        /// The page below; in a branch only.
+        /// The child page. Valid only in a branch.
         let child: UInt64
-        /// The length of the value if it lies in pages of its own; `value` has the number of the first.
+        /// The length of the value if it is stored in overflow pages. `value` then holds the number of the first one.
         let overflowLength: Int?
         /// The value describes another tree.
         let isTree: Bool
     }
 
-    /// - Parameter index: below `count`, in an orderly page.
-    /// - Returns: `nil` when the node does not fit into the page.
+    /// - Parameter index: less than `count`. The page must satisfy `isOrderly`.
+    /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {
         let start = Int(load(LMDBPage.headerLength + 2 * index) as UInt16)
         guard start >= beginning, start + LMDBPage.nodeLength <= bytes.count else { return nil }
@@ -69,11 +69,11 @@ struct LMDBPage {
     }
 }
 
-/// The description of a tree, as the root pages have it: u32, u16 flags, u16 depth; u64 each: branch pages, leaf pages,
-/// overflow pages, entries, number of the root.
+/// The descriptor of a tree, as stored in the meta pages: u32, u16 flags, u16 depth, and then a u64 each for the branch
+/// pages, leaf pages, overflow pages, entries and root page number.
 struct LMDBTree {
     static let length = 48
-    /// The root of a tree without entries.
+    /// The root page number of an empty tree.
     private static let none = UInt64.max
 
     let flags: UInt16

@@ -3,24 +3,24 @@ import CLMDB
 
 import Glibc
 
-/// Looks whether the pages of a database belong together, before it is used.
+/// Checks that the pages of a database are consistent with each other, before it is used.
 ///
-/// LMDB has no checksums over them. One bit that flips in a page hides records, or brings back what they were before,
-/// without any error; and once a page in use is taken for a free one, the next commits spread that. So this verifies
-/// all that LMDB relies on: each page is used once, keys ascend, also across pages, and the numbers of pages and
-/// entries are those that the roots name. Flipped bits in records are found by the checksums of these.
+/// LMDB does not checksum its pages. One flipped bit in a page can hide records or revert them, without any error. Once
+/// a page in use is mistaken for a free one, later commits spread the corruption. This check therefore verifies every
+/// invariant that LMDB relies on: each page is used once, keys ascend within and across pages, and the page and entry
+/// counts match the meta page. Flipped bits inside records are detected by the records' own checksums.
 final class LMDBPageCheck {
-    /// Above this number of leaves, 1 GiB, only the pages above them are read, about a hundredth of all: a start must
-    /// not wait for the whole of a large file.
+    /// If a tree has more leaves than this (1 GiB), only its branch pages are read, which are about 1% of all pages.
+    /// Startup must not have to read all of a large file.
     private static let mostLeaves: UInt64 = 1 << 18
-    /// The number of root pages at the beginning of the file.
+    /// The number of meta pages at the beginning of the file.
     private static let rootPages: UInt64 = 2
     private static let deepest = 32
     private static let wordLength = 8
 
     private enum Order {
         case bytes
-        /// Keys are numbers in the machine's byte order.
+        /// Keys are integers in native byte order.
         case numbers
     }
 
@@ -28,30 +28,30 @@ final class LMDBPageCheck {
     private let pageLength: Int
     /// The number of pages in use; the file may be longer.
     private let pages: UInt64
-    /// The number of pages in the file. LMDB does not write pages that a transaction allocated and freed again, so a
-    /// sound file may lack free pages at its end.
+    /// The number of pages in the file. LMDB does not write pages that a transaction allocated and then freed, so a
+    /// valid file may lack free pages at its end.
     private let storedPages: UInt64
-    /// A bit for each page that was met.
+    /// A bitmap of the visited pages.
     private var met: [UInt64]
     /// A page for each level of a tree, and one for overflow pages.
     private let buffer: UnsafeMutableRawBufferPointer
 
-    // Of the tree that is being read.
+    // The state of the tree that is being checked.
     private var order = Order.bytes
     private var readsLeaves = true
     private var readsOverflow = true
-    /// The greatest key so far, or a bound: a key of a branch, which the entries below it may have, too.
+    /// The greatest key so far. A bound is a key from a branch page, which an entry below it may equal.
     private var last: (key: [UInt8], isBound: Bool)?
     private var branchPages: UInt64 = 0
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
     private var entries: UInt64 = 0
-    /// Those that entries describe, as in databases of the first format.
+    /// The subtrees that entries refer to, as in databases of the first format.
     private var trees: [LMDBTree] = []
 
-    /// Reads the newest committed state of an open environment that nobody writes to.
-    /// - Throws: `.torn` when the pages don't belong together. A block that can't be read ends the check without a
-    ///   verdict: what lies in it is reported when it is needed.
+    /// Checks the latest committed state of an open environment that has no writer.
+    /// - Throws: `.torn` if the pages are inconsistent. An unreadable block ends the check without a result, and the
+    ///   error is reported when the block's content is needed.
     static func run(_ environment: OpaquePointer) throws(LMDBError) {
         var information = MDB_envinfo()
         var statistics = MDB_stat()
@@ -84,13 +84,13 @@ final class LMDBPageCheck {
 
     private func run(commit: UInt64) throws(LMDBError) {
         for page in 0..<LMDBPageCheck.rootPages { try meet(page) }
-        // Commits write the two roots in turn.
+        // Commits alternate between the two meta pages.
         let root = try read(commit % LMDBPageCheck.rootPages, level: 0).bytes
-        // After the page's header: u32 mark, u32 version, u64 address, u64 length of the map.
+        // After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map.
         let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
         let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
-        // The last page and the commit number follow the trees. LMDB picks a root by that number when it opens the
-        // file, and by the number's parity afterwards: both must be the same one.
+        // The last page and the commit number follow the trees. LMDB selects a meta page by that number when it opens
+        // the file, and by the number's parity afterwards. Both must select the same page.
         let commitOffset = LMDBPage.headerLength + 24 + 2 * LMDBTree.length + LMDBPageCheck.wordLength
         try require(root.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
         // The free list's flags also hold those of the environment.
@@ -168,8 +168,8 @@ final class LMDBPageCheck {
         trees.append(LMDBTree(node.value))
     }
 
-    /// LMDB frees the pages that the header names. They may be more than the value needs, because a shorter value keeps
-    /// the pages of the one that it replaced.
+    /// Returns the page count from the overflow header, because LMDB frees that many pages. They may be more than the
+    /// value needs, because a shorter value keeps the pages of the one that it replaced.
     private func overflowCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
         let needed = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
         guard readsOverflow, first < storedPages else { return needed }
@@ -178,7 +178,7 @@ final class LMDBPageCheck {
         return page.overflowPages
     }
 
-    /// Pages that a commit freed: their number, then the pages.
+    /// Checks an entry of the free list: the number of pages that a commit freed, followed by their page numbers.
     private func checkFree(_ words: [UInt64]) throws(LMDBError) {
         guard let count = words.first, count < words.count else { throw .torn }
         for page in words[1...].prefix(Int(count)) { try meet(page, isFree: true) }

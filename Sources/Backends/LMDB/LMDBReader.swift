@@ -3,20 +3,20 @@ import CLMDB
 import KVProtocols
 import Synchronization
 
-/// A read transaction that outlives the read it was begun for. While nobody commits, the next read sees the same state
-/// in it; renewing it would cost as much as a short search.
+/// A read transaction that is kept open after a read. Until the next commit, further reads can use the same snapshot.
+/// Renewing the transaction would cost as much as a short lookup.
 ///
 /// An open transaction keeps pages from being reused, so the writer ends the idle ones before it begins. A thread that
-/// has held the locks of all readers at once knows that no read transaction is left.
+/// has held the locks of all readers simultaneously knows that no read transaction is left.
 struct LMDBReader: ~Copyable, Sendable {
     /// `@unchecked Sendable`: the handle, and the transaction behind it, are used only while the lock of the `Mutex`
     /// around it is held; `MDB_NOTLS` lets any thread do so.
     struct Transaction: @unchecked Sendable {
         /// `nil` before the first use and after the map was replaced.
         private var handle: OpaquePointer?
-        /// Whether the handle shows a state now.
+        /// Whether the handle currently holds a snapshot.
         private var isOpen = false
-        /// The number of commits that had begun when it was opened, if all had ended; `nil` when one was in progress.
+        /// The number of commits that had begun when the snapshot was taken; `nil` if one was still in progress.
         private var commits: UInt64?
     }
 
@@ -24,13 +24,13 @@ struct LMDBReader: ~Copyable, Sendable {
 }
 
 extension LMDBReader.Transaction {
-    /// The transaction, if it is open and shows the state after exactly this number of commits.
+    /// The transaction, if it is open and sees the state after exactly this number of commits.
     @inline(__always)
     func current(after commits: UInt64) -> OpaquePointer? {
         isOpen && self.commits == commits ? handle : nil
     }
 
-    /// The transaction, showing the newest committed state from now on.
+    /// Moves the transaction to the latest committed state, and returns it.
     mutating func renew(in environment: OpaquePointer) throws(LMDBError) -> OpaquePointer {
         end()
         if let handle {
@@ -46,10 +46,10 @@ extension LMDBReader.Transaction {
         return new
     }
 
-    /// Records which state the open transaction shows, so that it can be reused.
+    /// Records which state the open transaction sees, so that it can be reused.
     mutating func keep(after commits: UInt64) { self.commits = commits }
 
-    /// Releases the state that it shows; its pages may be reused.
+    /// Releases the snapshot, so that its pages can be reused.
     mutating func end() {
         if isOpen, let handle { mdb_txn_reset(handle) }
         isOpen = false
@@ -63,13 +63,13 @@ extension LMDBReader.Transaction {
     }
 }
 
-/// A fixed number of readers, each on cache lines of its own, and reached without counting references.
+/// A fixed pool of readers. Each has its own cache lines, and is accessed without reference counting.
 ///
-/// `@unchecked Sendable`: the pointer is constant, and what it points to is `Sendable`.
+/// `@unchecked Sendable`: the pointer is constant, and its pointee is `Sendable`.
 final class LMDBReaders: @unchecked Sendable {
-    /// The number of readers. More concurrent threads wait for one another.
+    /// The number of readers. Any additional concurrent threads have to wait.
     static let count = 16
-    /// The distance in bytes: two cache lines, as processors fetch them in pairs.
+    /// The stride in bytes: two cache lines, because CPUs fetch them in pairs.
     private static let distance = 128
 
     private let start: UnsafeMutableRawPointer
@@ -84,13 +84,14 @@ final class LMDBReaders: @unchecked Sendable {
         start.deallocate()
     }
 
-    /// - Parameter index: below `count`. Valid as long as this object.
+    /// The pointer is valid for the lifetime of this object.
+    /// - Parameter index: less than `count`.
     @inline(__always)
     func reader(_ index: Int) -> UnsafeMutablePointer<LMDBReader> {
         (start + index * LMDBReaders.distance).assumingMemoryBound(to: LMDBReader.self)
     }
 
-    /// Ends idle transactions, so that the pages that they show can be reused.
+    /// Ends idle transactions, so that the pages of their snapshots can be reused.
     func endIdle() {
         for index in 0..<LMDBReaders.count {
             _ = reader(index).pointee.transaction.withLockIfAvailable { $0.end() }

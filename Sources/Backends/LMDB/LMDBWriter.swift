@@ -15,8 +15,8 @@ struct LMDBWriter {
         cursor = try LMDBCursor(transaction, database)
     }
 
-    /// Applies the operations. After an unreadable block the cursor stays open, as nothing of the transaction may be
-    /// used.
+    /// Applies the operations. After an unreadable block the cursor is left open, because no part of the transaction
+    /// may be touched again.
     static func apply(
         _ batch: [StorageOperation], in transaction: OpaquePointer, _ database: MDB_dbi
     ) throws(LMDBError) {

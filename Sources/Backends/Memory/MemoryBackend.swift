@@ -1,11 +1,11 @@
 public import KVProtocols
 import Synchronization
 
-/// The reference engine: sorted keys and a dictionary per partition, which end with the process. It is for tests and
-/// experiments; a replicated node refuses it unless configured to accept it.
+/// The reference backend: sorted keys and a dictionary per partition, which are lost when the process exits. It is for
+/// tests and experiments. A replicated node rejects it unless configured to accept it.
 ///
-/// One lock guards everything. A batch is applied under it as a whole, so a reader sees all of it or nothing. `read` is
-/// O(key length); `apply` moves up to 8 bytes per key of the partition for each new or forgotten key.
+/// One lock guards everything. A whole batch is applied under that lock, so a reader sees all of it or none. `read` is
+/// O(key length). For each inserted or purged key, `apply` moves up to 8 bytes per key in the partition.
 public final class MemoryBackend: StorageBackend {
     /// The entry for the registry: type `memory`, no options.
     public static let factory = BackendFactory(
@@ -14,7 +14,7 @@ public final class MemoryBackend: StorageBackend {
         open: { context in MemoryBackend(partitions: context.partitions) }
     ).owning(.named([]))
 
-    /// Constant: not durable, everything else at its best.
+    /// Constant: not durable, but with atomic batches and ordered scans.
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: false, orderedScan: true)
 
@@ -66,7 +66,7 @@ public final class MemoryBackend: StorageBackend {
         try withContent { content throws(StorageError) in content.metadata[MetadataName(scope: scope, name: name)] }
     }
 
-    /// See `StorageBackend.statistics`. O(partitions); disk figures are 0.
+    /// See `StorageBackend.statistics`. O(partitions); the disk statistics are 0.
     public func statistics() throws(StorageError) -> BackendStatistics {
         try withContent { content throws(StorageError) in
             let keys = content.partitions.reduce(0) { $0 + $1.keys.count }

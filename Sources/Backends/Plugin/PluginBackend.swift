@@ -1,13 +1,15 @@
 import KVByteStore
 public import KVProtocols
 
-/// An engine from a shared library that was built without this program; `kv_backend.h` is the interface between them.
+/// A backend that is loaded from a separately built shared library. `kv_backend.h` defines the interface.
 ///
-/// Arguments are checked before they reach the engine, and its answers are not trusted: records are verified, scans
-/// must be in order, lengths possible, and codes known. Reads run concurrently with each other, and with `apply` if the
-/// engine allows it; `close` waits for them. The library's code runs in this process, with all its rights.
+/// Arguments are checked before they reach the plugin, and its results are not trusted: records are verified, scans
+/// must be in order, lengths must be valid, and result codes must be known. Reads run concurrently with each other, and
+/// with `apply` if the plugin allows it. `close` waits for them. The library's code runs in this process, with all of
+/// its privileges.
 public final class PluginBackend: StorageBackend {
-    /// The entry for the registry: type `plugin`; option `library` names the shared library, others are the engine's.
+    /// The entry for the registry: type `plugin`. The option `library` names the shared library, and all other options
+    /// are passed to the plugin.
     public static let factory = BackendFactory(
         type: "plugin", summary: "a backend loaded from a shared library: docs/plugins.md", declaring: [],
         loadsLibrary: true,
@@ -20,7 +22,7 @@ public final class PluginBackend: StorageBackend {
         open: { context throws(StorageError) in try PluginBackend(context) })
 
     /// The option that names the library: a path with a slash, relative to the working directory, or a bare name, which
-    /// is looked for where the system looks for libraries.
+    /// is resolved through the system's library search path.
     public static let libraryOption = BackendFactory.libraryOption
 
     /// The capabilities that the library reports.
@@ -28,17 +30,17 @@ public final class PluginBackend: StorageBackend {
 
     private let adapter: RecordAdapter
 
-    /// Loads the library and opens the store, or creates it in an empty folder.
-    /// - Throws: `.invalid` when the library is missing or can't be loaded, `.unsupported` when it is no engine for
-    ///   this version of the interface, and the engine's own errors.
+    /// Loads the library and opens the store, or creates it in an empty directory.
+    /// - Throws: `.invalid` if the library is missing or can't be loaded, `.unsupported` if it is not a plugin for this
+    ///   version of the interface, and the plugin's own errors.
     public init(_ context: BackendContext) throws(StorageError) {
         let library = try PluginBackend.library(context)
         let store = try PluginStore(library, context)
         adapter = RecordAdapter(store, library.capabilities, context, violation: store.violation)
     }
 
-    /// The marker for a data folder of this engine: `plugin:` and the engine's own name, so that one engine never opens
-    /// another's folder. Loads the library.
+    /// The marker for this plugin's data directories: `plugin:` and the plugin's own name, so that one plugin never
+    /// opens the directory of another. Loads the library.
     public static func folderType(_ context: BackendContext) throws(StorageError) -> String {
         "plugin:\(try library(context).type)"
     }
@@ -56,7 +58,7 @@ public final class PluginBackend: StorageBackend {
         try adapter.read(partition, key)
     }
 
-    /// See `StorageBackend.version`: asks for the first 38 bytes of the record.
+    /// See `StorageBackend.version`. Requests only the first 38 bytes of the record.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try adapter.version(partition, key)
     }
@@ -69,15 +71,16 @@ public final class PluginBackend: StorageBackend {
     /// See `StorageBackend.scan`.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try adapter.scan(request) }
 
-    /// See `StorageBackend.apply`. Copies the batch once. A failure that the interface does not call harmless poisons.
+    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, unless the interface defines
+    /// it as harmless.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) { try adapter.apply(batch) }
 
-    /// See `StorageBackend.statistics`. The engine's figures, and the free space of the file system.
+    /// See `StorageBackend.statistics`. The plugin's statistics, and the free space of the file system.
     public func statistics() throws(StorageError) -> BackendStatistics { try adapter.statistics() }
 
-    /// Waits for running reads, then closes the engine.
+    /// Waits for running reads, then closes the plugin's store.
     public func close() throws(StorageError) { try adapter.close() }
 
-    /// Waits for running reads, then makes the engine close and remove its data.
+    /// Waits for running reads, then has the plugin close its store and delete the data.
     public func destroy() throws(StorageError) { try adapter.destroy() }
 }

@@ -2,12 +2,12 @@ import CPlugin
 import Glibc
 import KVProtocols
 
-/// An engine in a shared library that is loaded and checked, but has no open store yet. It stays loaded as long as the
-/// process runs: an engine may have threads, and unmapping their code ends the process.
+/// A plugin's shared library, loaded and validated, but without an open store. It stays loaded for the lifetime of the
+/// process, because the plugin may have threads, and unmapping their code would crash the process.
 struct PluginLibrary: Sendable {
     /// The name as configured.
     let name: String
-    /// The engine's own name, 1 to 32 bytes of `a-z0-9_`.
+    /// The plugin's own name, 1 to 32 bytes of `a-z0-9_`.
     let type: String
     let capabilities: BackendCapabilities
     let functions: Functions
@@ -63,11 +63,11 @@ struct PluginLibrary: Sendable {
         }
     }
 
-    /// Loads the library, which runs its initializers, and checks its table. Cheap when it is loaded already.
-    /// - Parameter name: a path with a slash, relative to the working directory, or a bare name, which is looked for
-    ///   where the system looks for libraries.
-    /// - Throws: `.invalid` when there is no such library or it can't be loaded, `.unsupported` when it is none of ours
-    ///   or of another version.
+    /// Loads the library, which runs its initializers, and checks its table. Cheap if it is already loaded.
+    /// - Parameter name: a path with a slash, relative to the working directory, or a bare name, which is resolved
+    ///   through the system's library search path.
+    /// - Throws: `.invalid` if the library does not exist or can't be loaded, `.unsupported` if it is not a backend
+    ///   plugin or has another ABI version.
     init(_ name: String) throws(StorageError) {
         let handle = try PluginLibrary.load(name)
         let table = try PluginLibrary.table(PluginLibrary.symbol(handle, name), name)
@@ -88,13 +88,13 @@ struct PluginLibrary: Sendable {
         var capabilities = BackendCapabilities(
             atomicBatches: has(Int(KV_ATOMIC_BATCHES)), durable: has(Int(KV_DURABLE)),
             orderedScan: has(Int(KV_ORDERED_SCAN)),
-            // The header of a record is part of what the engine takes for the value.
+            // To the plugin, the record's header is part of the value.
             maximumValueLength: Int(min(longest - UInt64(RecordHeader.length), UInt64(64 << 20))))
         capabilities.blockChecksums = has(Int(KV_BLOCK_CHECKSUMS))
         self.capabilities = capabilities
     }
 
-    /// A value of 1 MiB, which every cluster may have, and room for the header in front of it.
+    /// A value of 1 MiB, which every cluster may have, plus space for the header in front of it.
     private static let leastValueLength = UInt64(1 << 20 + 64)
 
     private static func load(_ name: String) throws(StorageError) -> UnsafeMutableRawPointer {
@@ -150,8 +150,8 @@ struct PluginLibrary: Sendable {
         return table
     }
 
-    /// Four numbers, two texts and seven functions. Later additions to the table come after these, and no library of
-    /// this version needs them.
+    /// Four integers, two strings and seven functions. Later additions to the table come after these, and are optional
+    /// for libraries of this ABI version.
     private static let sizeOfVersion1 = 24 + 9 * MemoryLayout<UnsafeRawPointer>.size
 
     private static func unusable(_ name: String, _ what: String, cause: String = "") -> StorageError {

@@ -1,7 +1,7 @@
 import CPlugin
 import KVProtocols
 
-/// Opens an engine's store: texts of the configuration become C strings for the time of the call.
+/// Opens a plugin's store. The configuration's values are converted to C strings for the duration of the call.
 enum PluginOpening {
     /// - Returns: the store, and the values of its secret options.
     static func open(
@@ -25,7 +25,7 @@ enum PluginOpening {
         var error = kv_error()
         var handle: OpaquePointer?
         let code = texts.bytes.withUnsafeBufferPointer { bytes -> Int32 in
-            // The texts are never empty: the path ends with a NUL.
+            // The buffer is never empty, because it holds at least the path's terminating NUL.
             func pointer(_ place: Int) -> UnsafePointer<CChar>? { bytes.baseAddress.map { $0 + place } }
             let list = places.map { kv_option(name: pointer($0.name), value: pointer($0.value)) }
             return list.withUnsafeBufferPointer { list in
@@ -51,11 +51,11 @@ enum PluginOpening {
         return (handle, secrets)
     }
 
-    /// Texts one after the other, each with its final NUL.
+    /// A buffer of consecutive NUL-terminated strings.
     private struct Texts {
         private(set) var bytes: [CChar] = []
 
-        /// - Returns: where the text starts.
+        /// - Returns: the offset of the string in the buffer.
         mutating func append(_ text: String, _ what: String) throws(StorageError) -> Int {
             guard !text.utf8.contains(0) else { throw StorageError(.invalid, "\(what) contains a NUL") }
             let place = bytes.count

@@ -17,7 +17,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
         (self.library, path) = (library, context.path)
     }
 
-    /// How an error begins for a result that the interface does not allow.
+    /// The prefix of the error message for a result that the interface does not allow.
     var violation: String { "the plugin \(library.type) violates the contract of a backend" }
 
     func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
@@ -111,7 +111,7 @@ extension RawPlace {
 }
 
 extension kv_span {
-    /// Empty if the span is impossible, so that its pointer is not followed. No stored key or value is empty.
+    /// Empty if the span is invalid, so that its pointer is not dereferenced. No stored key or value is empty.
     fileprivate var buffer: UnsafeRawBufferPointer {
         let isPossible = bytes != nil && 0...Int(Int32.max) ~= count
         return UnsafeRawBufferPointer(start: bytes, count: isPossible ? count : 0)

@@ -1,9 +1,9 @@
 import CPlugin
 import KVProtocols
 
-/// Texts from a library: they are never longer than their buffer, may lack a NUL, and have no known encoding.
+/// Reads strings from a plugin. They never exceed their buffer, but may lack a NUL, and have no known encoding.
 enum PluginText {
-    /// The text at `pointer` if it ends with a NUL after at most `longest` bytes.
+    /// The string at `pointer`, if it has a terminating NUL after at most `longest` bytes.
     static func bounded(_ pointer: UnsafePointer<CChar>?, _ longest: Int) -> String? {
         guard let pointer else { return nil }
         var count = 0
@@ -12,7 +12,7 @@ enum PluginText {
         return printable(UnsafeRawBufferPointer(start: pointer, count: count))
     }
 
-    /// The text in a field of fixed size, up to a NUL or its end.
+    /// The string in a fixed-size field, up to a NUL or the end of the field.
     static func field<Field>(_ field: Field) -> String {
         withUnsafeBytes(of: field) { printable($0) }
     }
@@ -26,14 +26,14 @@ enum PluginText {
             }
     }
 
-    /// Control characters become spaces: the text goes into logs of one line an entry.
+    /// Replaces control characters with spaces, because the text is written to logs that have one line per entry.
     private static func printable(_ bytes: UnsafeRawBufferPointer) -> String {
         String(decoding: bytes.prefix { $0 != 0 }.map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 }, as: UTF8.self)
     }
 }
 
 extension StorageError {
-    /// Converts an engine's error. A code that the interface does not have counts as an ordinary error.
+    /// Converts a plugin's error. A code that the interface does not define is treated as `.io`.
     init(pluginCode code: Int32, _ error: kv_error, doing: String, type: String, path: String) {
         let known: Code? =
             switch Int(code) {

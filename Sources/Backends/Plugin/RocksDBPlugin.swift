@@ -3,14 +3,15 @@ public import KVProtocols
 
 /// The type `rocksdb`: a plugin that is packaged separately, and whose library is found without configuration.
 public enum RocksDBPlugin {
-    /// The word in the configuration file, and the name in the library's table.
+    /// The backend type in the configuration file, and the name in the library's table.
     public static let type = "rocksdb"
     /// The marker of its data directories, which is the same as with the type `plugin`.
     public static let marker = "plugin:rocksdb"
 
     private static let fileName = "libkv_rocksdb.so"
 
-    /// The library's own declarations, repeated so that a configuration can be checked where it is not installed.
+    /// The library's own option declarations, repeated so that a configuration can be checked on a machine without the
+    /// library.
     private static let options = [
         OptionDeclaration(
             "cache_bytes", .integer(1 << 20...1 << 46), default: .integer(32 << 20),

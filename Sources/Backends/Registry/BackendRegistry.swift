@@ -11,11 +11,12 @@ import KVLMDBBackend
 import KVSQLiteBackend
 #endif
 
-/// The engines that come with the program. Others are loaded from a shared library by `plugin`, or are in the list that
-/// an embedding program passes to `open`.
+/// The built-in backends. Other backends are loaded from a shared library by `plugin`, or are in the list that an
+/// embedding program passes to `open`.
 ///
-/// Factories of this list (all but `memory`) write a small file `.backend-type` into a data folder, and refuse a folder
-/// that holds another backend's data or was made for another number of partitions; see `FolderMarker`.
+/// The factories in this list (except `memory`) write a small file, `.backend-type`, into the data directory. They
+/// reject a directory that holds another backend's data or was created for a different number of partitions; see
+/// `FolderMarker`.
 public enum BackendRegistry {
     /// Every backend type, in the order of `kv backend list`. `rocksdb` also needs its library; see `isInstalled`.
     public static let standard: [BackendFactory] = {
@@ -66,15 +67,15 @@ public enum BackendRegistry {
         list.first { $0.type == type(forMarker: marker) }?.files ?? .unknown
     }
 
-    /// Backends that exist but may have been left out when the program was compiled: type and package trait.
+    /// The backends that may have been left out at compile time, as a map from type to package trait.
     private static let traits = ["sqlite": "SQLite", "lmdb": "LMDB"]
 
     /// The factory whose `type` is exactly `type`. O(number of backends).
     /// - Parameters:
     ///   - type: the backend's type in a configuration.
-    ///   - list: where to look; `standard` unless an embedding program has its own list.
-    /// - Throws: `.unsupported` when the backend exists but was not compiled in, `.invalid` when there is none of that
-    ///   name; both messages list the types that may be used.
+    ///   - list: the factories to search; `standard` unless an embedding program has its own list.
+    /// - Throws: `.unsupported` if the backend exists but was not compiled in, and `.invalid` if no backend has that
+    ///   name. Both messages list the available types.
     public static func factory(
         type: String, in list: [BackendFactory] = standard
     ) throws(StorageError) -> BackendFactory {
@@ -89,9 +90,9 @@ public enum BackendRegistry {
         throw StorageError(.invalid, "there is no backend \"\(type)\"; use one of: \(known)")
     }
 
-    /// Opens `context.path` with the backend `type`, after checking the names of its options, which for a library's
-    /// engine the library does. The result stores values of up to 64 MiB, whatever the backend's own limit.
-    /// - Throws: what `factory(type:in:)` and the backend's `open` throw, and `.invalid` for an option it doesn't have.
+    /// Opens `context.path` with the backend `type`, after checking the names of its options. A plugin checks its own
+    /// options. The result stores values of up to 64 MiB, regardless of the backend's own limit.
+    /// - Throws: the errors of `factory(type:in:)` and of the backend's `open`, and `.invalid` for an unknown option.
     public static func open(
         type: String, _ context: BackendContext, in list: [BackendFactory] = standard
     ) throws(StorageError) -> any StorageBackend {

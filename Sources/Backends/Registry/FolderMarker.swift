@@ -2,30 +2,32 @@ import Glibc
 public import KVProtocols
 import KVSystem
 
-/// The file `.backend-type` in a data folder: which backend it belongs to and for how many partitions it was made.
+/// The file `.backend-type` in a data directory, which records the directory's backend and number of partitions.
 ///
-/// Without it, another backend would find none of its own files, take the folder for a new one, and the node would
-/// start empty beside its data.
+/// Without it, another backend would find none of its own files and treat the directory as new, so the node would start
+/// empty although its data is still there.
 public enum FolderMarker {
     static let fileName = ".backend-type"
     private static let format = 1
     /// The store contains split values, whose stubs a release before 0.4.0 would return to clients.
     private static let splitFormat = 2
 
-    /// A factory that opens as `factory` does, after comparing the folder's marker, or writing it when there is none.
+    /// Wraps `factory`, so that `open` first checks the directory's marker, or writes one if it is missing.
     ///
-    /// A marker in an otherwise empty folder (entries that start with `.kv` aside) is out of date and is replaced.
-    /// Additional errors of `open`: `.foreign` for a folder of another backend, number of partitions or newer program;
-    /// `.readOnly`, `.full` and `.io` when the marker can't be read or written.
+    /// A marker in an otherwise empty directory (ignoring entries that start with `.kv`) is stale and is replaced.
+    /// `open` can additionally throw `.foreign` for a directory of another backend, another number of partitions or a
+    /// newer version, and `.readOnly`, `.full` or `.io` if the marker can't be read or written.
     /// - Parameters:
     ///   - factory: the factory to wrap.
-    ///   - type: the name in the marker where it depends on what is opened; one word. By default the factory's type.
+    ///   - type: returns the name for the marker (one word), if that depends on the context. By default, the factory's
+    ///     type.
     public static func guarding(
         _ factory: BackendFactory, type: (@Sendable (BackendContext) throws(StorageError) -> String)? = nil
     ) -> BackendFactory {
         factory.opening { context throws(StorageError) in
             var context = context
-            // The folder may be a link or lie behind one, which SQLite refuses. Links inside are the engines' business.
+            // The path may be or contain a symbolic link, which SQLite rejects. Each backend handles links inside the
+            // directory itself.
             if let place = realpath(context.path, nil) {
                 context.path = String(cString: place)
                 free(place)
@@ -36,14 +38,14 @@ public enum FolderMarker {
         }
     }
 
-    /// The backend that the folder's marker names; `nil` when there is no marker.
-    /// - Throws: `.foreign` when the marker can't be understood, `.io` when it can't be read.
+    /// The backend type in the directory's marker; `nil` if there is no marker.
+    /// - Throws: `.foreign` if the marker can't be parsed, `.io` if it can't be read.
     public static func type(of folder: String) throws(StorageError) -> String? {
         try contents(folder)?.type
     }
 
-    /// The number of partitions that the folder was made for; `nil` when there is no marker.
-    /// - Throws: as `type(of:)`.
+    /// The number of partitions that the directory was created for; `nil` if there is no marker.
+    /// - Throws: the same errors as `type(of:)`.
     public static func partitions(of folder: String) throws(StorageError) -> Int? {
         try contents(folder)?.partitions
     }
@@ -116,13 +118,13 @@ public enum FolderMarker {
         return (found, String(type), partitions)
     }
 
-    /// Whether the folder holds nothing but the marker and the node's own files.
-    /// - Throws: when the folder can't be listed, as its content is unknown then.
+    /// Whether the directory holds nothing but the marker and the node's own files.
+    /// - Throws: if the directory can't be listed, because its content is then unknown.
     private static func isEmpty(_ folder: String) throws(StorageError) -> Bool {
         guard let stream = opendir(folder) else { throw failure("cannot list the directory", folder) }
         defer { closedir(stream) }
         while true {
-            // It stays 0 at the end of the folder.
+            // `readdir` leaves `errno` at 0 at the end of the directory.
             errno = 0
             guard let entry = readdir(stream) else {
                 guard errno == 0 else { throw failure("cannot list the directory", folder) }

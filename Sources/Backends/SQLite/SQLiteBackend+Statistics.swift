@@ -3,8 +3,8 @@ public import KVProtocols
 import Synchronization
 
 extension SQLiteBackend {
-    /// See `StorageBackend.statistics`. Exact, O(1): the same transactions maintain the number of records, and SQLite
-    /// that of free pages.
+    /// See `StorageBackend.statistics`. Exact, O(1): each write transaction updates the record count, and SQLite
+    /// maintains the count of free pages.
     public func statistics() throws(StorageError) -> BackendStatistics {
         try lookAtLog()
         let log = SQLiteFiles.size(of: "\(file)-wal")

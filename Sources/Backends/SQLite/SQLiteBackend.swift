@@ -5,15 +5,15 @@ import Synchronization
 
 import Glibc
 
-/// Records in one SQLite database, `kv.sqlite3`, which the `sqlite3` shell can read while the node runs.
+/// Stores records in one SQLite database, `kv.sqlite3`, which the `sqlite3` shell can read while the node runs.
 ///
 /// The database has a write-ahead log with `synchronous=FULL`: a batch is one transaction, and `apply` returns after
 /// its fsync. One connection writes and checkpoints. A few read-only connections serve reads, which see the state
 /// before or after a batch and don't wait for it.
 ///
 /// Opening first makes the log of an earlier process durable (`SQLiteWriter.rewriteLog`), because it may not have
-/// reached the disk. While another program, such as a shell, is in the middle of a write transaction, opening and
-/// `apply` wait a moment and then throw `.inUse`: nothing was written, and the call may be repeated.
+/// reached the disk. While another program, such as a shell, has a write transaction open, opening and `apply` wait
+/// briefly and then throw `.inUse`. Nothing was written in that case, and the call may be retried.
 public final class SQLiteBackend: StorageBackend {
     /// The entry for the registry: type `sqlite`, option `readers`.
     public static let factory = BackendFactory(
@@ -33,7 +33,7 @@ public final class SQLiteBackend: StorageBackend {
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
     static let pageBytes = 16 << 20
 
-    /// A store up to this size migrates in place, which holds up writes for a fraction of a second.
+    /// A store up to this size migrates in place, which blocks writes for a fraction of a second.
     private static let migrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
@@ -50,8 +50,8 @@ public final class SQLiteBackend: StorageBackend {
     private let isFormatOutdated: Atomic<Bool>
     private let advice = SQLiteMigrationAdvice()
 
-    /// Opens the folder, or creates the database in it.
-    /// - Throws: `.damaged`, `.foreign`, `.readOnly`, `.full`, `.inUse`, `.invalid` for an illegal option, `.io`.
+    /// Opens the database in the directory, or creates it.
+    /// - Throws: `.damaged`, `.foreign`, `.readOnly`, `.full`, `.inUse`, `.invalid` for an invalid option, `.io`.
     public init(_ context: BackendContext) throws(StorageError) {
         partitions = context.partitions
         path = context.path
@@ -93,8 +93,8 @@ public final class SQLiteBackend: StorageBackend {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }
 
-    /// Runs a query on the thread's own reader or another free one; when none is free, it waits for its own. A thread
-    /// keeps its reader, because that reader's cache holds the pages it read before.
+    /// Runs a query on the thread's own reader or on another free one. If none is free, it waits for its own. A thread
+    /// prefers the same reader, because that reader's cache holds the pages that the thread read before.
     func query<Result: Sendable>(
         _ wanted: SQLiteSchema.Query, bind: (SQLiteStatement) throws(SQLiteError) -> Void,
         rows: (SQLiteStatement) throws(StorageError) -> Result
@@ -141,7 +141,7 @@ public final class SQLiteBackend: StorageBackend {
 
     // MARK: Writing
 
-    /// See `StorageBackend.apply`. One transaction, all or nothing; from time to time a checkpoint of the log.
+    /// See `StorageBackend.apply`. One atomic transaction, occasionally followed by a checkpoint of the log.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
@@ -161,7 +161,7 @@ public final class SQLiteBackend: StorageBackend {
         }
     }
 
-    /// - Parameter empties: set to give the log's room back to the disk.
+    /// - Parameter empties: whether to truncate the log, which frees its disk space.
     private func checkpoint(_ writer: SQLiteWriter, empties: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
             if empties { try writer.emptyLog() } else { try writer.checkpointIfLong() }
@@ -171,14 +171,15 @@ public final class SQLiteBackend: StorageBackend {
         isLogHeld.store(writer.isLogHeld, ordering: .relaxed)
     }
 
-    /// Looks after the log in case no further batch does: the reader that kept it from restarting may have gone. And it
-    /// keeps the room that it once needed, up to `journal_size_limit`: when the disk has less than that left, values
-    /// need it more.
+    /// Checkpoints the log if necessary, in case no further batch does. The reader that kept the log from restarting
+    /// may have finished. The log also keeps the disk space that it once needed, up to `journal_size_limit`. If the
+    /// disk has less free space than that, the space is released for values.
     func lookAtLog() throws(StorageError) {
         let isDiskShort = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
         guard isDiskShort || isLogHeld.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in
-            // After a failed sync nobody knows what of the log is on the disk, so it must not go into the database.
+            // After a failed sync, it is unknown which parts of the log are on disk, so it must not be checkpointed
+            // into the database.
             try checkPoison()
             if let writer { try checkpoint(writer, empties: isDiskShort) }
         }
@@ -204,7 +205,7 @@ public final class SQLiteBackend: StorageBackend {
 
     // MARK: Closing
 
-    /// Waits for running calls, then moves the log into the database and closes.
+    /// Waits for running calls, then checkpoints the log into the database and closes.
     public func close() throws(StorageError) {
         // Readers are closed first, because the last connection to close runs the final checkpoint, which must be the
         // writer's.
@@ -225,8 +226,9 @@ public final class SQLiteBackend: StorageBackend {
 }
 
 extension SQLiteBackend: UpgradableBackend {
-    /// See `UpgradableBackend.permitFormats`. Reads continue meanwhile. A store for whose copy the disk has no space is
-    /// treated like a large one, because an error would hold up the deletions that free space.
+    /// See `UpgradableBackend.permitFormats`. Reads continue during the migration. If the disk has no space for the
+    /// copy, the store is treated like a large one and is not migrated, because an error would block the deletions that
+    /// free space.
     package func permitFormats(of level: Int) throws(StorageError) {
         try checkPoison()
         try withWriter { writer throws(StorageError) in

@@ -6,8 +6,8 @@ import Glibc
 
 /// One connection with its prepared statements.
 ///
-/// `@unchecked Sendable`: each connection sits in a `Mutex`, the writing one with its `SQLiteWriter`, and is used only
-/// while that lock is held; opened with `SQLITE_OPEN_NOMUTEX`, it has no lock of its own.
+/// `@unchecked Sendable`: each connection is held in a `Mutex` (the write connection as part of its `SQLiteWriter`),
+/// and is used only while that lock is held. It is opened with `SQLITE_OPEN_NOMUTEX`, so it has no lock of its own.
 final class SQLiteConnection: @unchecked Sendable {
     enum Mode {
         /// Creates the file when it is missing.
@@ -19,7 +19,7 @@ final class SQLiteConnection: @unchecked Sendable {
     let handle: OpaquePointer
     /// The functions that SQLite calls for this connection instead of its own; they must outlive it.
     private let methods: UnsafeMutableRawPointer?
-    /// Prepared at their first use, at the place of their number.
+    /// Indexed by the query's raw value, and prepared on first use.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
     /// Selects the statements. Those of the first format are valid in both, so a reader may lag behind a migration.
     var format = SQLiteFormat.keyTree {
@@ -42,14 +42,15 @@ final class SQLiteConnection: @unchecked Sendable {
             sqlite3_close_v2(opened)
             throw error
         }
-        // When a file can't be opened for writing, for lack of a descriptor, say, SQLite silently opens it for reading.
+        // If a file can't be opened for writing, for example for lack of descriptors, SQLite silently opens it
+        // read-only.
         if case .writing = mode, sqlite3_db_readonly(opened, "main") == 1 {
             let error = SQLiteError(code: SQLITE_READONLY, connection: nil)
             sqlite3_close_v2(opened)
             throw error
         }
         handle = opened
-        // Only the writing connection extends the log's index.
+        // Only the write connection extends the WAL index.
         methods = if case .writing = mode { kv_require_index_room(opened) } else { nil }
         sqlite3_extended_result_codes(handle, 1)
         wait(milliseconds: 5000)
@@ -62,7 +63,7 @@ final class SQLiteConnection: @unchecked Sendable {
 
     private var isClosed = false
 
-    /// Finalizes the statements and closes; harmless when repeated.
+    /// Finalizes the statements and closes the connection. Idempotent.
     func close() {
         guard !isClosed else { return }
         isClosed = true
@@ -79,12 +80,12 @@ final class SQLiteConnection: @unchecked Sendable {
         }
     }
 
-    /// Runs statements that return nothing of interest.
+    /// Runs statements and discards their results.
     func execute(_ sql: String) throws(SQLiteError) {
         try check(sqlite3_exec(handle, sql, nil, nil, nil))
     }
 
-    /// The prepared form of a query, kept for next time.
+    /// The prepared statement for a query, which is cached.
     @inline(__always)
     func statement(_ query: SQLiteSchema.Query) throws(SQLiteError) -> SQLiteStatement {
         if let known = statements[query.rawValue] { return known }
@@ -100,14 +101,14 @@ final class SQLiteConnection: @unchecked Sendable {
         return SQLiteStatement(handle: prepared, connection: handle)
     }
 
-    /// The first column of the first row as a text; `nil` when there is none.
+    /// The first column of the first row as a string; `nil` if there is no row.
     func text(_ sql: String) throws(SQLiteError) -> String? {
         let query = try prepare(sql)
         defer { query.finalize() }
         return try query.step() ? String(decoding: query.borrowedBytes(0), as: UTF8.self) : nil
     }
 
-    /// The first column of the first row as a number; 0 when there is none.
+    /// The first column of the first row as an integer; 0 if there is no row.
     func integer(_ sql: String) throws(SQLiteError) -> Int64 {
         let query = try prepare(sql)
         defer { query.finalize() }

@@ -8,7 +8,7 @@ import Glibc
 struct SQLiteError: Error {
     var code: Int32
     var message: String
-    /// The system's error behind it; 0 when SQLite has none.
+    /// The underlying `errno`; 0 if SQLite reports none.
     var systemNumber: Int32
 
     init(code: Int32, connection: OpaquePointer?) {
@@ -25,20 +25,20 @@ struct SQLiteError: Error {
     /// SQLite's message, with its error code and the system's.
     var cause: String { "\(message) (\(code)\(systemNumber == 0 ? "" : ", errno \(systemNumber)"))" }
 
-    /// `SQLITE_IOERR_SHMSIZE`, a macro that Swift can't import: the index beside the log can't grow, for want of space.
+    /// `SQLITE_IOERR_SHMSIZE`, a macro that Swift can't import: there is no space to grow the WAL index.
     private static let noSpaceForIndex = SQLITE_IOERR | 19 << 8
-    /// `SQLITE_IOERR_SHMMAP`, the same.
+    /// `SQLITE_IOERR_SHMMAP`, which Swift can't import either.
     private static let failedMap = SQLITE_IOERR | 21 << 8
-    /// `SQLITE_IOERR_FSYNC`, the same.
+    /// `SQLITE_IOERR_FSYNC`, which Swift can't import either.
     private static let failedSync = SQLITE_IOERR | 4 << 8
 
-    /// `SQLITE_IOERR_WRITE`, the same.
+    /// `SQLITE_IOERR_WRITE`, which Swift can't import either.
     private static let failedWrite = SQLITE_IOERR | 3 << 8
 
     /// Whether a sync failed, so that the state of earlier writes is unknown.
     var isFailedSync: Bool { code == SQLiteError.failedSync }
 
-    /// Whether there is no room. SQLite has a code only for a full disk; it reports an exhausted quota, a lack of
+    /// Whether space has run out. SQLite has a code only for a full disk. It reports an exhausted quota, a lack of
     /// inodes and a file size limit as system errors.
     var isDiskFull: Bool {
         if isFailedSync { return false }
@@ -46,7 +46,7 @@ struct SQLiteError: Error {
             || [ENOSPC, EDQUOT, EFBIG].contains(systemNumber)
     }
 
-    /// Whether another program's transaction is in the way, which is temporary.
+    /// Whether another program's transaction blocked the call, which is temporary.
     var isBusy: Bool { primaryCode == SQLITE_BUSY || primaryCode == SQLITE_LOCKED }
 
     /// Whether only a corrupt file explains the error. The backend's statements are constant and respect the schema's
@@ -60,7 +60,7 @@ struct SQLiteError: Error {
         return primaryCode == SQLITE_ERROR && schemaErrors.contains { message.hasPrefix($0) }
     }
 
-    /// The error that the contract prescribes.
+    /// Converts this error to the one that the backend contract specifies.
     func storageError(_ doing: String, path: String) -> StorageError {
         switch isDiskFull ? SQLITE_FULL : primaryCode {
         case SQLITE_FULL:

@@ -5,7 +5,7 @@ import Glibc
 
 /// The backend's own operations on SQLite's files.
 enum SQLiteFiles {
-    /// Creates the database's file, which SQLite would create readable for everyone. Its side files get the same mode.
+    /// Creates the database file, which SQLite would make world-readable. Its side files inherit the mode.
     static func create(_ file: String) throws(StorageError) {
         let descriptor = open(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor < 0 else {
@@ -15,7 +15,7 @@ enum SQLiteFiles {
         throw failure(errno, "cannot create the database", path: file)
     }
 
-    /// The contract's error for a failed system call.
+    /// Converts the error of a failed system call to the error that the backend contract specifies.
     static func failure(_ number: Int32, _ doing: String, path: String) -> StorageError {
         let cause = String(cString: strerror(number))
         switch number {
@@ -36,8 +36,8 @@ enum SQLiteFiles {
         }
     }
 
-    /// Makes the folder's file names and the empty log durable: otherwise the beginning of an older log, left
-    /// incomplete by a failed sync, might come back. SQLite syncs the folder too, but doesn't report when that fails.
+    /// Makes the directory's entries and the empty log durable. Otherwise the beginning of an older log, left
+    /// incomplete by a failed sync, might reappear. SQLite syncs the directory too, but doesn't report a failure.
     static func sync(_ folder: String) throws(StorageError) {
         try sync("\(folder)/\(SQLiteSchema.fileName)-wal", O_RDWR)
         try sync(folder, O_RDONLY | O_DIRECTORY)
@@ -51,8 +51,8 @@ enum SQLiteFiles {
         }
     }
 
-    /// Overwrites the file with its own bytes, so that the next sync has to write them to the disk. The caller makes
-    /// sure that nobody else writes meanwhile.
+    /// Overwrites the file with its own bytes, so that the next sync has to write them to the disk. The caller must
+    /// ensure that there is no concurrent writer.
     static func rewrite(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure(errno, "cannot open the write-ahead log", path: path) }
@@ -85,7 +85,7 @@ enum SQLiteFiles {
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
 
-    /// Removes the database and its side files, as far as there are any.
+    /// Removes the database and any side files that exist.
     static func remove(_ file: String) throws(StorageError) {
         for suffix in [""] + SQLiteSchema.sideFileSuffixes where unlink(file + suffix) != 0 && errno != ENOENT {
             throw failure(errno, "cannot remove the database", path: file + suffix)

@@ -1,7 +1,8 @@
 #if SQLite
 import KVProtocols
 
-/// The layout of the table `records`, which the database names in its `user_version`. Both have the same columns.
+/// The layout of the table `records`, which the database records in its `user_version`. Both formats have the same
+/// columns.
 enum SQLiteFormat: Int64 {
     /// Rows are stored in the tree of their keys. A row of more than about 1,000 bytes takes an extra page, and every
     /// comparison with its key reads the whole row.
@@ -15,10 +16,10 @@ enum SQLiteFormat: Int64 {
     /// SQLite's name for the tree that orders the keys, in both formats.
     static let keyIndex = "sqlite_autoindex_records_1"
 
-    /// Creates the table, and marks the database with the format.
+    /// The SQL that creates the table and marks the database with the format.
     ///
-    /// `value` is NULL for a tombstone, and the last column, so that a scan without values needn't load it. Counters
-    /// beyond 2^63 appear negative: SQLite has no unsigned numbers.
+    /// `value` is NULL for a tombstone. It is the last column, so that a scan without values needn't load it. Counters
+    /// beyond 2^63 appear negative, because SQLite has no unsigned integers.
     var creation: String {
         """
         CREATE TABLE records (
@@ -36,8 +37,8 @@ enum SQLiteFormat: Int64 {
         """
     }
 
-    /// Moves the records of another format into this one, unchanged; to be run in a transaction. The legacy way of
-    /// renaming leaves views that a user added pointing at `records`.
+    /// The SQL that moves the records of another format into this one, unchanged. It must run in a transaction. With
+    /// `legacy_alter_table`, views that a user added keep pointing at `records` after the rename.
     var migration: String {
         """
         PRAGMA legacy_alter_table = 1;

@@ -3,8 +3,8 @@ import CSQLite
 
 /// Allocates a transaction's new pages in the database file before it commits to the log.
 ///
-/// SQLite allocates them only at the next checkpoint. If the disk is full by then, the log can never be restarted, and
-/// the deletes that would free pages have nowhere to go.
+/// SQLite would allocate them only at the next checkpoint. If the disk is full by then, the log can never be restarted,
+/// and there is no space to log the deletes that would free pages.
 struct SQLiteGrowth {
     /// The size of the database at the last commit, and in the open transaction.
     private var committedPages: Int64?
@@ -20,7 +20,7 @@ struct SQLiteGrowth {
         let pages: Int64 = try connection.integer("PRAGMA page_count")
         pendingPages = pages
         guard pages > committedPages ?? 0 else { return }
-        // The log gets its space first: a transaction that fails then leaves that space to deletes.
+        // The log is flushed first, so that if the transaction then fails, deletes can use the log's space.
         let flushed: Int32 = sqlite3_db_cacheflush(connection.handle)
         guard flushed == SQLITE_OK else {
             var error: SQLiteError = SQLiteError(code: flushed, connection: connection.handle)
@@ -31,7 +31,8 @@ struct SQLiteGrowth {
         var pageBytes: Int32 = Int32(clamping: try connection.integer("PRAGMA page_size"))
         var bytes: Int64 = pages * Int64(pageBytes)
         sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_CHUNK_SIZE, &pageBytes)
-        // It does not report the cause of a failure. The log has just accepted writes, so that is probably space.
+        // SQLite does not report the cause of a failure. The log has just accepted writes, so it is probably a lack of
+        // space.
         guard sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK else {
             throw SQLiteError(code: SQLITE_FULL, connection: nil)
         }

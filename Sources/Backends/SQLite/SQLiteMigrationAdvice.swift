@@ -2,10 +2,10 @@
 import KVProtocols
 import Synchronization
 
-/// Estimates whether a store in the first format has enough long rows to gain from the second.
+/// Estimates whether a store in the first format has enough long rows to benefit from the second.
 final class SQLiteMigrationAdvice: Sendable {
-    /// The first rows' share of bytes, in percent, that overflows its page. Keys are hashed into partitions, so these
-    /// rows are a fair sample. `length` does not load a value.
+    /// The percentage of the first rows' bytes that is in rows that overflow their page. Keys are hashed into
+    /// partitions, so these rows are a fair sample. `length` does not load a value.
     static let overflowQuery = """
         SELECT 100 * total(CASE WHEN bytes > 1000 THEN max(bytes, 4096) END) / total(bytes) FROM (
             SELECT 20 + length(key) + ifnull(length(value), 0) AS bytes FROM records LIMIT 4096)
@@ -15,8 +15,9 @@ final class SQLiteMigrationAdvice: Sendable {
     private let latest = Mutex<(bytes: UInt64, gains: Bool)>((0, false))
 
     /// - Parameters:
-    ///   - bytes: the size of the store. It is sampled again when that has changed by an eighth.
-    ///   - overflowPercent: runs `overflowQuery`; `nil` if that fails, which keeps the earlier answer.
+    ///   - bytes: the size of the store. The store is sampled again when its size has changed by an eighth.
+    ///   - overflowPercent: runs `overflowQuery`. It returns `nil` on failure, in which case the previous result is
+    ///     kept.
     func gains(bytes: UInt64, overflowPercent: () -> UInt64?) -> Bool {
         latest.withLock { latest in
             if max(bytes, latest.bytes) - min(bytes, latest.bytes) > latest.bytes / 8 {

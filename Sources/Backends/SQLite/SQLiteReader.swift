@@ -1,7 +1,7 @@
 #if SQLite
 import Synchronization
 
-/// A connection for reading with the lock that guards it.
+/// A read connection with the lock that guards it.
 final class SQLiteReader: Sendable {
     /// `nil` before opening and once closed.
     let connection = Mutex<SQLiteConnection?>(nil)

@@ -2,16 +2,17 @@
 import CSQLite
 import KVProtocols
 
-/// The database: two tables that a person can read with the `sqlite3` shell, for example
-/// `SELECT partition, key, CAST(value AS TEXT) FROM records`.
+/// The database schema: two tables that are easy to read with the `sqlite3` shell. For example:
+///
+///     SELECT partition, key, CAST(value AS TEXT) FROM records
 enum SQLiteSchema {
     static let fileName = "kv.sqlite3"
-    /// The suffixes of the files that SQLite keeps beside the database while it is open.
+    /// The suffixes of the files that SQLite keeps next to the database while it is open.
     static let sideFileSuffixes = ["-wal", "-shm", "-journal"]
     /// "kvst" in ASCII: `file` and other programs recognise the database by it.
     private static let applicationID: Int64 = 0x6B76_7374
 
-    /// All but `records`, which `SQLiteFormat` has.
+    /// All tables except `records`, which `SQLiteFormat` defines.
     private static let tables = """
         CREATE TABLE metadata (
             partition INTEGER NOT NULL, -- -1: of the node
@@ -25,15 +26,15 @@ enum SQLiteSchema {
         PRAGMA application_id = \(applicationID);
         """
 
-    /// Prepares the writing connection: settings, then tables when the database is new.
-    /// - Parameter new: the format of a new database. The connection gets the format that the database has.
-    /// - Throws: `.foreign` when it holds something else or has a newer format.
+    /// Configures the write connection, and creates the tables if the database is new.
+    /// - Parameter new: the format for a new database. The connection is set to the database's actual format.
+    /// - Throws: `.foreign` if the database belongs to another application or has a newer format.
     static func prepare(_ connection: SQLiteConnection, new: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
-            // FULL syncs the log at every commit. `SQLiteWriter` runs checkpoints, to see their errors: its hook
-            // replaces SQLite's own. Setting wal_autocheckpoint, even to 0, would remove that hook. Debian's library
-            // overwrites what is deleted unless told otherwise: each deletion would write as much as the value has, and
-            // use up the room of a full disk.
+            // FULL syncs the log at every commit. `SQLiteWriter` runs the checkpoints itself, so that it sees their
+            // errors. Its hook replaces SQLite's own, and setting `wal_autocheckpoint`, even to 0, would remove that
+            // hook. Debian's library overwrites deleted content by default, so each deletion would write as many bytes
+            // as the value has, and use up the remaining space on a full disk.
             try connection.execute(
                 """
                 PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -79,9 +80,9 @@ enum SQLiteSchema {
     enum Query: Int, CaseIterable {
         case begin, commit, rollBack
         case read, readVersion, metadata, count, freePages, pages, pageSize, overflowPercent
-        /// Columns 0 to 4 are the header, 5 tells a tombstone, 6 is the key, 7 the value if wanted.
+        /// Columns 0 to 4 are the header, 5 is the tombstone flag, 6 is the key, and 7 is the value if requested.
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
-        /// Stores a record, and calls `SQLiteWriter.replacedFunction` when the key had one.
+        /// Stores a record, and calls `SQLiteWriter.replacedFunction` if it replaces one.
         case put
         case update
         case purge, wipeRecords, wipeMetadata, putMetadata, removeMetadata, addToCount
@@ -191,7 +192,7 @@ enum SQLiteSchema {
 }
 
 extension SQLiteStatement {
-    /// The header in columns 0 to 4; `nil` for numbers that no record has.
+    /// The header in columns 0 to 4; `nil` if a field is out of range.
     func header(isTombstone: Bool) -> RecordHeader? {
         guard let node = UInt32(exactly: integer(1)), let checksum = UInt32(exactly: integer(4)) else { return nil }
         let version = Version(ballot: Ballot(counter: unsigned(0), node: NodeID(node)), sequence: unsigned(2))

@@ -6,7 +6,7 @@ import KVProtocols
 ///
 /// A plain value of two pointers, valid while its connection is open.
 struct SQLiteStatement {
-    /// Tells SQLite to copy the bytes (`SQLITE_TRANSIENT`, a cast that Swift can't import).
+    /// Makes SQLite copy the bytes (`SQLITE_TRANSIENT`, a cast that Swift can't import).
     private static let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
 
     let handle: OpaquePointer
@@ -30,7 +30,7 @@ struct SQLiteStatement {
     func bind(_ parameter: Int32, text: [UInt8]) throws(SQLiteError) {
         let code = text.withUnsafeBufferPointer { bytes in
             bytes.withMemoryRebound(to: CChar.self) { characters in
-                // A missing pointer would bind NULL, which is not the empty text.
+                // A null pointer would bind NULL instead of the empty string.
                 guard let start = characters.baseAddress, !characters.isEmpty else {
                     return sqlite3_bind_text(handle, parameter, "", 0, SQLiteStatement.transient)
                 }
@@ -50,9 +50,9 @@ struct SQLiteStatement {
         try check(code)
     }
 
-    /// Binds a text without a copy: `text` must stay where it is until `reset`.
+    /// Binds text without copying it. The memory of `text` must remain valid until `reset`.
     func bind(_ parameter: Int32, borrowing text: UnsafeBufferPointer<UInt8>) throws(SQLiteError) {
-        // A missing pointer would bind NULL, which is not the empty text.
+        // A null pointer would bind NULL instead of the empty string.
         guard let start = text.baseAddress else {
             return try check(sqlite3_bind_text(handle, parameter, "", 0, SQLiteStatement.transient))
         }
@@ -60,7 +60,7 @@ struct SQLiteStatement {
         try check(sqlite3_bind_text(handle, parameter, characters, Int32(text.count), nil))
     }
 
-    /// Binds a blob without a copy: `blob` must stay where it is until `reset`.
+    /// Binds a blob without copying it. The memory of `blob` must remain valid until `reset`.
     func bind(_ parameter: Int32, borrowing blob: UnsafeRawBufferPointer) throws(SQLiteError) {
         guard let start = blob.baseAddress, !blob.isEmpty else {
             return try check(sqlite3_bind_zeroblob(handle, parameter, 0))
@@ -70,7 +70,7 @@ struct SQLiteStatement {
 
     func bindNull(_ parameter: Int32) throws(SQLiteError) { try check(sqlite3_bind_null(handle, parameter)) }
 
-    /// Whether there is a row.
+    /// Steps the statement, and returns whether it produced a row.
     @inline(__always)
     func step() throws(SQLiteError) -> Bool {
         let code = sqlite3_step(handle)
@@ -85,7 +85,7 @@ struct SQLiteStatement {
         try finish()
     }
 
-    /// Runs a statement to its end; `reset` is to follow.
+    /// Runs a statement to completion. The caller must then call `reset`.
     func finish() throws(SQLiteError) {
         while try step() {}
     }
@@ -98,12 +98,12 @@ struct SQLiteStatement {
 
     func isNull(_ column: Int32) -> Bool { sqlite3_column_type(handle, column) == SQLITE_NULL }
 
-    /// The bytes of a text or blob; empty for NULL.
+    /// The bytes of a text or blob column; empty for NULL.
     func bytes(_ column: Int32) -> [UInt8] {
         Array(borrowedBytes(column))
     }
 
-    /// The bytes of a text or blob, valid until the next step or `reset`; empty for NULL.
+    /// The bytes of a text or blob column, valid until the next step or `reset`; empty for NULL.
     func borrowedBytes(_ column: Int32) -> UnsafeRawBufferPointer {
         guard let start = sqlite3_column_blob(handle, column) else {
             return UnsafeRawBufferPointer(start: nil, count: 0)

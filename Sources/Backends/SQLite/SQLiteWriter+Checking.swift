@@ -2,14 +2,15 @@
 import CSQLite
 import KVProtocols
 
-/// What is checked before a database is used: SQLite would go on with what is left of it.
+/// Checks that run before a database is used. SQLite itself would continue with the remains of a corrupt database.
 extension SQLiteWriter {
-    /// Above this number of pages, 1 GiB, they are not checked: a start must not wait for the whole of a large file.
+    /// A database with more pages than this (1 GiB) is not checked, because startup must not have to read all of a
+    /// large file.
     private static let mostPages = 1 << 18
 
-    /// Checks that the database was not truncated. SQLite does so for whole pages only, and reads a missing part of the
-    /// last page as zeros: keys in it would silently be absent. While the log holds pages, they may be missing in the
-    /// database.
+    /// Checks that the database was not truncated. SQLite detects only whole missing pages, and reads a missing part of
+    /// the last page as zeros, so its keys would silently be absent. While the log is not empty, the database may
+    /// legitimately lack pages.
     func requireWhole(_ file: String) throws(StorageError) {
         guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.size(of: "\(file)-wal") == 0 else { return }
         throw StorageError(
@@ -20,8 +21,8 @@ extension SQLiteWriter {
             """, path: file)
     }
 
-    /// Checks that the pages belong together, and that keys ascend. Pages have no checksums: a bit that flips in one
-    /// hides records without any error, and a page in use that is taken for a free one is soon written over.
+    /// Checks that the pages are consistent, and that keys ascend. Pages have no checksums, so a flipped bit can hide
+    /// records without any error, and a page in use that is mistaken for a free one is soon overwritten.
     func requireOrder(_ file: String) throws(StorageError) {
         let found: String?
         do throws(SQLiteError) {
@@ -44,11 +45,11 @@ extension SQLiteWriter {
     /// The quick check reports an unreadable block as a finding, not as an error. It hides nothing: reads that
     /// need it fail, and the other records can still be served.
     static func isReadFailure(_ finding: String) -> Bool {
-        // SQLITE_IOERR_READ and SQLITE_IOERR_CORRUPTFS; overflow and free list pages come without a code.
+        // `SQLITE_IOERR_READ` and `SQLITE_IOERR_CORRUPTFS`. Findings for overflow and free list pages have no code.
         ["error code=266", "error code=8458", "failed to get page"].contains { finding.firstRange(of: $0) != nil }
     }
 
-    /// What is wrong with the tree of records or the pages; `nil` when nothing is.
+    /// Describes the first inconsistency in the pages or in the tree of records; `nil` if there is none.
     private func disorder() throws(SQLiteError) -> String? {
         let pages = try connection.text("PRAGMA quick_check(1)") ?? ""
         // Other findings are about single records, which have checksums of their own.
@@ -60,7 +61,7 @@ extension SQLiteWriter {
         return try indexMismatch()
     }
 
-    /// The quick check leaves out the order by which records are looked up.
+    /// The quick check does not verify the key order, on which lookups depend.
     private func keyDisorder() throws(SQLiteError) -> String? {
         // The index is named, because SQLite may otherwise use one that a user added.
         let rows = try connection.prepare(
@@ -68,7 +69,7 @@ extension SQLiteWriter {
         defer { rows.finalize() }
         var (partition, key): (Int64, [UInt8]) = (-1, [])
         while try rows.step() {
-            // A blob comes after all texts, whatever its bytes.
+            // A blob sorts after all text values, regardless of its bytes.
             guard rows.isText(1) else { return "a key is not of type TEXT" }
             let (nextPartition, next) = (rows.integer(0), rows.borrowedBytes(1))
             guard nextPartition > partition || nextPartition == partition && key.lexicographicallyPrecedes(next) else {
@@ -88,7 +89,7 @@ extension SQLiteWriter {
         return try index == digest(of: "records NOT INDEXED") ? nil : "the index does not match the table"
     }
 
-    /// A sum over all keys with their rowids, in any order.
+    /// An order-independent checksum of all keys and their rowids.
     private func digest(of source: String) throws(SQLiteError) -> UInt64 {
         let rows = try connection.prepare("SELECT rowid, partition, key FROM \(source)")
         defer { rows.finalize() }

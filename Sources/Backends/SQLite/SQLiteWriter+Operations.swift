@@ -3,7 +3,7 @@ import CSQLite
 import KVProtocols
 
 extension SQLiteWriter {
-    /// - Returns: by how much the number of records changed.
+    /// - Returns: the change in the number of records.
     @inline(never)
     func apply(_ operation: StorageOperation) throws(SQLiteError) -> Int64 {
         switch operation {
@@ -27,8 +27,9 @@ extension SQLiteWriter {
         }
     }
 
-    /// New keys mostly follow new keys, and overwrites follow overwrites, so the last put decides which statement comes
-    /// first. Updating is cheaper for a key that exists; inserting is right for both and tells which it was.
+    /// Inserts mostly follow inserts, and overwrites follow overwrites, so the previous put determines which statement
+    /// is tried first. An update is cheaper for an existing key. The upsert works in both cases, and reports which one
+    /// occurred.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
         if replacedLast {
             try run(connection.statement(.update), partition, key, record)

@@ -2,16 +2,17 @@
 import CSQLite
 import KVProtocols
 
-/// The one connection that writes and checkpoints. Two such connections at once could run into SQLite's WAL-reset
-/// defect, which is repaired only from 3.51.3 on.
+/// The only connection that writes and checkpoints. Two such connections running concurrently could trigger SQLite's
+/// WAL-reset bug, which is fixed only in 3.51.3 and later.
 ///
-/// `@unchecked Sendable`: it sits in a `Mutex` and is used only while that lock is held. SQLite calls the hook that
+/// `@unchecked Sendable`: it is held in a `Mutex` and is used only while that lock is held. SQLite calls the hook that
 /// writes `logPages` within a commit, and the function that writes `replaced` within a statement, so both run under the
 /// same lock.
 final class SQLiteWriter: @unchecked Sendable {
     /// A checkpoint copies the log into the database after this many pages.
     private let checkpointPages: Int32
-    /// From this many pages on, a checkpoint also waits for readers, so that the log restarts instead of growing.
+    /// Once the log has this many pages, a checkpoint also waits for readers, so that the log restarts instead of
+    /// growing.
     private let restartPages: Int32
     /// How long a batch waits for another program's transaction, in milliseconds. The caller then retries.
     private static let busyTimeout: Int32 = 250
@@ -20,16 +21,17 @@ final class SQLiteWriter: @unchecked Sendable {
     private var growth: SQLiteGrowth = SQLiteGrowth()
     /// Pages in the log, written by SQLite's hook at each commit.
     private let logPages = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
-    /// The length of the log from which on a checkpoint waits for readers again: while a reader stays, not every batch
-    /// should wait.
+    /// The log length, in pages, at which a checkpoint next waits for readers. It is raised while a reader persists, so
+    /// that not every batch has to wait.
     private var nextRestart: Int32
     /// Whether another program has been reading for so long that the log can't restart.
     var isLogHeld: Bool { nextRestart > restartPages }
 
     /// An SQL function that returns its argument and counts its calls. It reveals, within the same statement, that a
-    /// put replaced a record, which SQLite itself doesn't report. Only the writing connection has it.
+    /// put replaced a record, which SQLite itself doesn't report. Only the write connection has it.
     static let replacedFunction = "kv_replaced"
-    /// Calls of `replacedFunction`, counted by SQLite within a statement.
+    /// Whether the last put replaced a record. This is derived from `replaced`, which counts SQLite's calls of
+    /// `replacedFunction` within a statement.
     var replacedLast = false
     let replaced = UnsafeMutablePointer<Int64>.allocate(capacity: 1)
 
@@ -63,7 +65,7 @@ final class SQLiteWriter: @unchecked Sendable {
         replaced.deallocate()
     }
 
-    /// What a failed batch means for the backend.
+    /// The outcome of a failed batch.
     enum Failure: Error {
         /// The batch was rolled back; the connection remains usable.
         case rolledBack(SQLiteError)
@@ -72,7 +74,7 @@ final class SQLiteWriter: @unchecked Sendable {
     }
 
     /// Applies the batch as one transaction, durable on return. On a full disk the log is restarted, if possible, to
-    /// reuse its room.
+    /// reuse its space.
     func apply(_ batch: [StorageOperation]) throws(Failure) {
         do throws(Failure) {
             try attempt(batch)
@@ -82,8 +84,8 @@ final class SQLiteWriter: @unchecked Sendable {
         }
     }
 
-    /// Moves the log into the database, so that the next batch restarts it in its existing space.
-    /// - Returns: whether there was anything to move, and it was moved.
+    /// Checkpoints the log into the database, so that the next batch restarts the log in its existing space.
+    /// - Returns: whether the log had any content and the checkpoint completed.
     private func restartLog() throws(Failure) -> Bool {
         guard logPages.pointee > 0 else { return false }
         do throws(SQLiteError) {
@@ -95,7 +97,7 @@ final class SQLiteWriter: @unchecked Sendable {
         return true
     }
 
-    /// Makes the next batch the first one in the log.
+    /// Records that the log has restarted, so the next batch is the first one in it.
     private func beginAnew() {
         logPages.pointee = 0
         nextRestart = restartPages
@@ -134,9 +136,9 @@ final class SQLiteWriter: @unchecked Sendable {
             growth.commit()
         } catch {
             try rollBack(after: error)
-            // The disk fills up before the commit mark is written; a failed sync reports another code. Only when the
-            // log's index has no room is the mark there: a crash may then bring the batch back, which leads to the same
-            // state as repeating it.
+            // A full disk fails the commit before its commit mark is written, and a failed sync reports a different
+            // code. The mark has been written only if the WAL index had no space. A crash may then restore the batch,
+            // which leads to the same state as retrying it.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }
@@ -154,10 +156,11 @@ final class SQLiteWriter: @unchecked Sendable {
         if error.isFailedSync { throw .unknown(error) }
     }
 
-    /// Moves the log into the database when it has become long.
+    /// Checkpoints the log into the database if it has grown long.
     ///
-    /// A full disk or readers in the way are no failure: the log keeps everything, and the next batch tries again.
-    /// - Throws: another error, such as a failed fsync of the database.
+    /// A checkpoint that is blocked by a full disk or by readers is not a failure: the log keeps everything, and the
+    /// next batch tries again.
+    /// - Throws: any other error, such as a failed fsync of the database.
     func checkpointIfLong() throws(SQLiteError) {
         let pages = logPages.pointee
         guard pages >= checkpointPages else {
@@ -170,13 +173,14 @@ final class SQLiteWriter: @unchecked Sendable {
         if isMoved { beginAnew() } else { nextRestart = pages + checkpointPages }
     }
 
-    /// Moves the log into the database and gives its room back to the disk. Does nothing while a reader or a full disk
-    /// is in the way.
+    /// Checkpoints the log into the database and truncates it, which frees its disk space. Does nothing if a reader or
+    /// a full disk blocks the checkpoint.
     func emptyLog() throws(SQLiteError) {
         if try moveLog(SQLITE_CHECKPOINT_TRUNCATE) { beginAnew() }
     }
 
-    /// - Returns: whether all was moved that the mode promises; not while a reader or a full disk is in the way.
+    /// - Returns: whether the checkpoint completed, as defined by `mode`; `false` if a reader or a full disk blocked
+    ///   it.
     private func moveLog(_ mode: Int32) throws(SQLiteError) -> Bool {
         let code = sqlite3_wal_checkpoint_v2(connection.handle, nil, mode, nil, nil)
         guard code != SQLITE_OK else { return true }
@@ -185,15 +189,16 @@ final class SQLiteWriter: @unchecked Sendable {
         return false
     }
 
-    /// Moves the whole log into the database and empties it, before anything is read.
+    /// Checkpoints the whole log into the database and truncates it, before anything is read.
     ///
-    /// A process that ended before its log was synced, or because the sync failed, leaves transactions that are visible
-    /// but may not be on the disk. Later ones would be appended behind them, and a power cut would lose them all.
-    /// Syncing the log again is not enough: after a failed sync the system marks unwritten pages as clean. So the
-    /// visible transactions are written again.
+    /// A process that exited before its log was synced, or because the sync failed, leaves transactions that are
+    /// visible but may not be on disk. Later transactions would be appended after them, and a power failure would lose
+    /// them all. Syncing the log again is not enough, because after a failed sync the kernel marks the unwritten pages
+    /// as clean. The visible transactions are therefore written again.
     ///
-    /// While another program reads from the log, or the disk has no room to move it to, the log is rewritten in place.
-    /// - Throws: `.inUse` while another program writes.
+    /// If another program is reading from the log, or the disk has no space for the checkpoint, the log is rewritten in
+    /// place.
+    /// - Throws: `.inUse` while another program is writing.
     func rewriteLog(of file: String) throws(StorageError) {
         connection.wait(milliseconds: 1000)
         defer { connection.wait(milliseconds: SQLiteWriter.busyTimeout) }
@@ -207,7 +212,7 @@ final class SQLiteWriter: @unchecked Sendable {
         } catch {
             throw error.storageError("cannot rewrite the write-ahead log", path: file)
         }
-        // Ends the transaction, in which nothing was written, also after an error.
+        // Ends the transaction, even after an error. Nothing was written in it.
         defer { sqlite3_exec(connection.handle, "ROLLBACK", nil, nil, nil) }
         try SQLiteFiles.rewrite("\(file)-wal")
     }

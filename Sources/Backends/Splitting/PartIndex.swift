@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The parts that a store may contain, so that a write finds those that it replaces without a lookup.
+/// The parts that a store may contain, so that a write finds the parts that it replaces without a backend lookup.
 struct PartIndex {
     private var parts: [PartitionID: [UInt64: Set<Key>]] = [:]
     private(set) var count = 0

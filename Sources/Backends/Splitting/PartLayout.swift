@@ -29,7 +29,7 @@ struct PartLayout: Sendable {
         return value[8..<secretLength].elementsEqual(signature)
     }
 
-    /// Whether the key has the form of a part's, with any secret.
+    /// Whether the key looks like the key of a part, with any secret.
     static func resemblesPart(_ key: Key) -> Bool {
         let fields: [ArraySlice<UInt8>] = key.bytes.dropFirst(2).split(separator: UInt8(ascii: "/"))
         return fields.count == 4 && fields[0].count >= secretLength && key.bytes.last == UInt8(ascii: "}")
@@ -37,7 +37,7 @@ struct PartLayout: Sendable {
     }
 
     let secret: [UInt8]
-    /// Begins the key of every part.
+    /// The prefix of every part's key.
     let prefix: [UInt8]
     private let partitions: Int
 
@@ -46,7 +46,7 @@ struct PartLayout: Sendable {
         prefix = Array("~~\(secret.map { String($0, radix: 16) }.joined())/".utf8)
     }
 
-    /// Follows all parts, and precedes every key that follows them.
+    /// A key that sorts after all parts, and before every other key that sorts after them.
     var end: Key { Key(unchecked: prefix + [UInt8(ascii: "~")]) }
 
     func bytes(of stub: Stub) -> [UInt8] {
@@ -66,14 +66,14 @@ struct PartLayout: Sendable {
         PartitionDigest.hash(key, .zero, seed: secret.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
-    /// `nil` unless the key is a part's.
+    /// `nil` unless the key belongs to a part.
     func owner(ofPart key: Key) -> UInt64? {
         guard key.hasPrefix(prefix) else { return nil }
         let digits = key.bytes.dropFirst(prefix.count).prefix { $0 != UInt8(ascii: "/") }
         return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
     }
 
-    /// The key of each part by its index.
+    /// Returns a function that maps a part's index to its key.
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
         let value = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
         let start = prefix + "\(String(owner(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8

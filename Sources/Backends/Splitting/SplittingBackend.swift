@@ -52,7 +52,7 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    /// Without the secret, the stubs of earlier releases would pass for values, and all parts for keys.
+    /// Without the secret, the stubs of earlier releases would be mistaken for values, and all parts for ordinary keys.
     private func requireNoParts() throws(StorageError) {
         for number in 0..<partitions {
             var request = ScanRequest(
@@ -86,7 +86,7 @@ package final class SplittingBackend: StorageBackend {
                 request.after = try Self.continuation(of: page, after: request.after)
             }
         } catch  where error.code == .damaged {
-            // The scrub reports it. Until the rebuild, unlisted parts only take space.
+            // The scrub reports the corruption. Until the rebuild, unindexed parts only waste space.
         }
     }
 
@@ -106,7 +106,7 @@ package final class SplittingBackend: StorageBackend {
     private func complete(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         guard stored?.value?.count == PartLayout.stubLength else { return stored }
         guard let layout = layout.withLock({ $0 }) else { return try ordinary(stored) }
-        // A batch may be replacing the parts. The last attempt excludes batches, so its failure is real.
+        // A batch may be replacing the parts. The last attempt locks out batches, so its failure is real.
         if let record = try join(stored, partition, key, layout) { return record }
         if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
         return try index.withLock { _ throws(StorageError) in
@@ -117,7 +117,7 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    /// - Throws: `.damaged` for the stub of another secret than this store's.
+    /// - Throws: `.damaged` for a stub whose secret is not this store's.
     private func ordinary(_ stored: Record?) throws(StorageError) -> Record? {
         guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
         return stored
@@ -184,8 +184,8 @@ package final class SplittingBackend: StorageBackend {
             guard !index.isEmpty || batch.contains(where: needsSplit) else { return try backend.apply(batch) }
             let layout = try requireLayout()
             var operations: [StorageOperation] = []
-            // Parts are indexed before they are written and until they are surely gone, because a batch can fail
-            // halfway.
+            // Parts are indexed before they are written, and stay indexed until they are certainly deleted, because a
+            // batch can fail partway through.
             for operation in batch { operations += split(operation, layout, &index) }
             try backend.apply(operations)
             for operation in operations {
@@ -216,7 +216,8 @@ package final class SplittingBackend: StorageBackend {
         return new
     }
 
-    /// The new parts, then the key's own record, then the deletion of its other parts.
+    /// The operations that replace `operation`, in order: write the new parts, write or purge the key's own record, and
+    /// delete its other parts.
     private func split(_ operation: StorageOperation, _ layout: PartLayout, _ index: inout PartIndex)
         -> [StorageOperation]
     {

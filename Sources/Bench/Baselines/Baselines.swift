@@ -1,14 +1,14 @@
 package import KVBackendBench
 import KVProtocols
 
-/// The libraries below the engines, called directly: the least that an engine can cost.
+/// Direct calls to the libraries that underlie the backends, which give a lower bound on a backend's cost.
 ///
-/// Each baseline does the same durable work as its engine, on the same keys and record bytes, in the engine's layout.
-/// It has no more locks than its library's rules demand, and answers no statistics. A plain one copies the value that
-/// the library returns into a buffer that the thread keeps. A *checked* one also does what the contract demands of any
-/// engine for a read: it returns a record of its own, after comparing its checksum.
+/// Each baseline does the same durable work as its backend, on the same keys and record bytes, in the backend's layout.
+/// It takes only the locks that its library requires, and reports no statistics. A plain baseline copies the value that
+/// the library returns into a per-thread buffer. A *checked* baseline also does the work that the contract requires of
+/// every backend's read: it verifies the checksum and returns a newly allocated record.
 package enum Baselines {
-    /// The baselines of an engine: the plain one, then the checked one; empty when there are none.
+    /// A backend's baselines: the plain one, then the checked one. Empty if it has none.
     package static func of(engine type: String) -> [BenchContender] {
         switch type {
         case "file":
@@ -74,8 +74,8 @@ package enum Baselines {
 struct ValueBuffer {
     private var bytes: [UInt8] = []
 
-    /// Copies the value into the buffer, which grows as it must.
-    /// - Returns: its length.
+    /// Copies the value into the buffer, which grows as needed.
+    /// - Returns: the value's length.
     mutating func take(_ value: UnsafeRawBufferPointer) -> Int {
         if bytes.count < value.count { bytes = [UInt8](repeating: 0, count: value.count) }
         bytes.withUnsafeMutableBytes { $0.copyMemory(from: value) }

@@ -4,9 +4,9 @@ import KVBackendBench
 import KVProtocols
 import Synchronization
 
-/// The system calls that a durable store of one file per key can't do without, in the file engine's layout.
+/// The minimal system calls for a durable store with one file per key, in the file backend's layout.
 final class RawFiles: BenchTarget {
-    /// From this number of files on, one sync of the file system replaces one sync per file, as in the engine.
+    /// For this many files or more, one sync of the file system replaces one sync per file, as in the backend.
     private static let wholeSyncCount = 32
     static let attribute = "user.kv.record"
 
@@ -14,7 +14,7 @@ final class RawFiles: BenchTarget {
     private let checks: Bool
     private let values: Int32
     private let temporary: Int32
-    /// Sorted keys per partition, made by `prepareScans`.
+    /// The sorted keys of each partition, built by `prepareScans`.
     private let names = Mutex<[PartitionID: [Key]]>([:])
 
     init(_ folder: String, checks: Bool) throws(StorageError) {
@@ -39,7 +39,7 @@ final class RawFiles: BenchTarget {
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
         let stored = batch.count { if case .put = $0 { true } else { false } }
         let syncsAll = stored >= RawFiles.wholeSyncCount
-        // Open until they are synced, one by one: fewer than `wholeSyncCount`.
+        // These files stay open until they are synced individually. There are fewer than `wholeSyncCount`.
         var files: [Int32] = []
         defer { for file in files { closeFile(file) } }
         var staged = 0
@@ -74,7 +74,7 @@ final class RawFiles: BenchTarget {
         try RawFiles.check(fsync(values), "fsync", folder)
     }
 
-    /// Renames a temporary file to a key's name. A later batch overwrites the file that had the name, as in the engine.
+    /// Renames a temporary file to a key's name. A later batch overwrites the replaced file, as in the backend.
     private func place(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
         if renameat2(temporary, name, values, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
         return renameat(temporary, name, values, key)
@@ -118,7 +118,7 @@ final class RawFiles: BenchTarget {
 
     private static func name(_ number: Int) -> String { String(number, radix: 16) }
 
-    /// Keys of the comparison need no escapes but for the slash.
+    /// In the benchmark's keys, only the slash needs escaping.
     static func withName<Result>(_ key: Key, _ body: (UnsafePointer<CChar>) -> Result) -> Result {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: key.bytes.count * 3 + 1) { name in
             var count = 0
@@ -144,7 +144,7 @@ final class RawFiles: BenchTarget {
         RawFilesReader(folder, values, checks: checks, names: names.withLock { $0 })
     }
 
-    /// Lists and sorts the names: a folder has no order of its own.
+    /// Lists and sorts the file names, because a directory is unordered.
     func prepareScans() throws(StorageError) {
         guard let stream = opendir(folder) else { return _ = try RawFiles.check(-1, "opendir", folder) }
         defer { closedir(stream) }

@@ -3,7 +3,7 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 
-/// Opens a file for each record, as any engine with one file per key must.
+/// Opens a file for each record, as any backend with one file per key must.
 final class RawFilesReader: BenchReader {
     private let folder: String
     private let descriptor: Int32

@@ -82,7 +82,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         }
     }
 
-    /// The engine's key: the partition big-endian, then the key's bytes.
+    /// The key in the backend's layout: the big-endian partition, then the key's bytes.
     @inline(__always)
     static func withKey<Result>(_ partition: PartitionID, _ key: Key, _ body: (inout MDB_val) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: Key.maximumLength + 2, alignment: 8) { buffer in

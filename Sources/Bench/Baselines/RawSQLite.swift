@@ -3,9 +3,9 @@ import CSQLite
 import KVBackendBench
 import KVProtocols
 
-/// SQLite's calls with prepared statements on the engine's tables and settings, checkpoints at the engine's distance.
+/// Direct SQLite calls with prepared statements, using the backend's tables, settings and checkpoint interval.
 ///
-/// `@unchecked Sendable`: the writing connection is used by `apply` and `close` only, which one thread calls at a time.
+/// `@unchecked Sendable`: the write connection is used only by `apply` and `close`, which one thread calls at a time.
 final class RawSQLite: BenchTarget, @unchecked Sendable {
     private static let tables = """
         CREATE TABLE records (

@@ -1,11 +1,11 @@
 import Glibc
 import KVProtocols
 
-/// A folder that one store of a comparison gets, and that is removed after it.
+/// A temporary directory for one store of a comparison. It is removed afterwards.
 struct BenchFolder: Sendable {
     let path: String
 
-    /// Creates an empty folder of mode 0700 in `parent`.
+    /// Creates an empty directory with mode 0700 in `parent`.
     init(in parent: String, name: String) throws(StorageError) {
         var template = Array("\(parent)/kv-bench-\(name)-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
@@ -18,7 +18,7 @@ struct BenchFolder: Sendable {
 
     init(existing path: String) { self.path = path }
 
-    /// The disk space of all blocks allocated in the folder.
+    /// The disk space of all blocks allocated in the directory.
     func allocatedBytes() throws(StorageError) -> UInt64 {
         var total: UInt64 = 0
         try BenchFolder.walk(path) { entry, status in
@@ -35,7 +35,7 @@ struct BenchFolder: Sendable {
         guard rmdir(path) == 0 else { throw BenchFolder.failure("cannot be removed", path) }
     }
 
-    /// Calls `body` for everything below `folder`, contents before their folder.
+    /// Calls `body` recursively for every entry in `folder`, visiting a directory's contents before the directory.
     private static func walk(_ folder: String, _ body: (String, stat) -> Bool) throws(StorageError) {
         guard let stream = opendir(folder) else { throw failure("cannot be listed", folder) }
         var names: [String] = []

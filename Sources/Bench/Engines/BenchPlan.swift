@@ -25,9 +25,9 @@ package enum BenchMix: String, Sendable, CaseIterable {
     var writes: Bool { self != .read && self != .scan }
 }
 
-/// What a comparison measures.
+/// The parameters of a comparison.
 package struct BenchPlan: Sendable {
-    /// Entries of a scanned page.
+    /// The number of entries in a scanned page.
     package static let pageEntries = 100
 
     package var mixes = BenchMix.allCases
@@ -35,11 +35,11 @@ package struct BenchPlan: Sendable {
     package var sizes = [16, 100, 1024, 65536]
     /// The numbers of concurrent callers; the operations of that many callers form one batch.
     package var writers = [1, 64]
-    /// The time within calls after which a cell ends, if `operations` were not reached before.
+    /// The time spent in calls after which a cell ends, unless it reaches `operations` first.
     package var seconds = 0.5
     package var operations = Int.max
     package var rounds = 5
-    /// The number of keys in a store, limited to what fits into `storeBytes` of values.
+    /// The number of keys in a store. It is reduced if their values would exceed `storeBytes`.
     package var keys = 20_000
     package var storeBytes = 64 << 20
 
@@ -47,7 +47,7 @@ package struct BenchPlan: Sendable {
 
     package func keyCount(size: Int) -> Int { max(writers.count, min(keys, storeBytes / max(size, 1))) }
 
-    /// - Throws: `.invalid` that says which figure is outside its limits.
+    /// - Throws: `.invalid`, naming the parameter that is out of range.
     package func validate() throws(StorageError) {
         func check(_ isLegal: Bool, _ message: String) throws(StorageError) {
             guard isLegal else { throw StorageError(.invalid, message) }
@@ -79,27 +79,29 @@ package struct BenchCell: Hashable, Sendable {
         self.writers = writers
     }
 
-    /// Threads that read at once. More of them than processors would measure the system's scheduler.
+    /// The number of concurrent reader threads. It is capped, because many more threads than CPUs would measure the
+    /// system's scheduler.
     package var readThreads: Int { min(writers, 2 * HostInfo.processors) }
 }
 
 /// The result of one contender in one round.
 package struct BenchResult: Sendable {
     package var operations = 0
-    /// Time within calls, of one thread; operations per second are those of all threads.
+    /// The time that one thread spent in calls. Operations per second are the total of all threads.
     package var seconds = 0.0
-    /// Time that the processor worked within those calls, system calls included.
+    /// The CPU time of those calls, including system calls.
     package var processorSeconds = 0.0
     package var latency = LatencyHistogram()
-    /// Keys and values that were handed over to be stored.
+    /// The bytes of keys and values that were submitted for storage.
     package var bytesStored: UInt64 = 0
     /// The bytes that this process wrote to disks according to the kernel; `nil` where it doesn't count them.
     package var bytesWritten: UInt64?
-    /// Allocated blocks of the folder afterwards.
+    /// The bytes allocated in the directory after the measurement.
     package var bytesOnDisk: UInt64?
-    /// The keys that occupy those blocks. A slow store has fewer, because a load ends when its time is up.
+    /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer, because a load stops at the time limit.
     package var storedKeys: Int?
-    /// Growth of this process's own resident memory, and of files mapped into it; `nil` where the system doesn't say.
+    /// The growth of this process's own resident memory, and of the files mapped into it; `nil` if the system doesn't
+    /// report it.
     package var ownMemory: Int64?
     package var mappedMemory: Int64?
 

@@ -7,11 +7,11 @@ import KVMeasure
 package struct BenchPlot {
     struct Entry {
         var label: String
-        /// Ascending positions; the one at `mark` is drawn, all are joined by a line.
+        /// Values in ascending order. A line joins them all, and the one at index `mark` is drawn as a mark.
         var figures: [Double]
         var mark: Int
         var isBaseline: Bool
-        /// The text shown when a reader points at the entry.
+        /// The entry's tooltip.
         var title: String
     }
 
@@ -66,7 +66,7 @@ package struct BenchPlot {
         return text + "</svg></figure>\n"
     }
 
-    /// Whole powers of ten around the figures, at least one apart.
+    /// The exponents of the powers of ten that enclose the values. They are at least one apart.
     private static func decades(_ low: Double, _ high: Double) -> (Int, Int) {
         let first = Int(log10(low).rounded(.down))
         return (first, max(first + 1, Int(log10(high).rounded(.up))))
@@ -80,7 +80,7 @@ package struct BenchPlot {
         return decade < 0 ? 1 / value : value
     }
 
-    /// Computes the logarithm by hand, as the standard library has none. Exact enough for a tenth of a pixel.
+    /// Implemented here because the standard library has no logarithm. Accurate to a tenth of a pixel.
     private static func log10(_ value: Double) -> Double {
         let z = (value.significand - 1) / (value.significand + 1)
         var term = z

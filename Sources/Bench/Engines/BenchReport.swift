@@ -11,7 +11,7 @@ package struct BenchReport: Sendable {
 
         /// Operations per second.
         package var rate: BenchSpread { BenchSpread(rounds.map(\.rate)) }
-        /// Seconds of a processor for each operation.
+        /// CPU seconds per operation.
         package var processorTime: BenchSpread { BenchSpread(rounds.map(\.processorTime)) }
 
         /// The latencies of all rounds together.
@@ -49,7 +49,7 @@ package struct BenchReport: Sendable {
 
     package let plan: BenchPlan
     package let contenders: [BenchContender]
-    /// Name and value.
+    /// Names and values that describe the machine.
     package let machine: [(String, String)]
     /// In the order of their first measurement; complete after a run.
     package private(set) var rows: [Row] = []
@@ -60,7 +60,7 @@ package struct BenchReport: Sendable {
         self.machine = machine
     }
 
-    /// Notes one round's result.
+    /// Records one round's result.
     package mutating func add(_ result: BenchResult, _ cell: BenchCell, _ contender: String) {
         if let index = rows.firstIndex(where: { $0.cell == cell && $0.contender == contender }) {
             rows[index].rounds.append(result)
@@ -87,7 +87,7 @@ package struct BenchReport: Sendable {
         ratio(row) { own, base in own.rate > 0 ? base.rate / own.rate : nil }
     }
 
-    /// The ratio of processor times, which shows the remaining difference when the disk is the same.
+    /// The ratio of CPU times, which shows the remaining difference when both do the same disk I/O.
     package func processorRatio(_ row: Row) -> BenchSpread? {
         ratio(row) { own, base in base.processorTime > 0 ? own.processorTime / base.processorTime : nil }
     }
@@ -110,7 +110,7 @@ package struct BenchReport: Sendable {
         backend is faster. To choose a backend, run: kv backend compare
         """
 
-    /// The explanations that a reader needs to judge the figures.
+    /// The explanations that a reader needs to interpret the results.
     package var notes: [String] {
         [
             """

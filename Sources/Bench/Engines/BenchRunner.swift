@@ -1,11 +1,13 @@
 package import KVProtocols
 import KVMeasure
 
-/// Runs a comparison: every round runs every cell, and every cell every contender, in an order that changes each round.
+/// Runs a comparison. Every round runs every cell, and every cell runs every contender, in an order that changes each
+/// round.
 ///
-/// So disturbances of the machine affect all contenders alike, and a ratio compares figures measured within seconds.
+/// Noise on the machine therefore affects all contenders alike, and a ratio compares results that were measured within
+/// seconds of each other.
 package struct BenchRunner: Sendable {
-    /// How far the comparison is.
+    /// The progress of the comparison.
     package struct Progress: Sendable {
         package var done: Int
         package var total: Int
@@ -17,8 +19,8 @@ package struct BenchRunner: Sendable {
     private let contenders: [BenchContender]
     private let folder: String
 
-    /// - Parameter folder: an existing folder; each store gets one of its own below it, removed afterwards.
-    /// - Throws: `.invalid` for a plan outside its limits, or two contenders of one name.
+    /// - Parameter folder: an existing directory. Each store gets its own subdirectory, which is removed afterwards.
+    /// - Throws: `.invalid` for a plan outside its limits, or two contenders with the same name.
     package init(_ plan: BenchPlan, _ contenders: [BenchContender], folder: String) throws(StorageError) {
         try plan.validate()
         guard !contenders.isEmpty, Set(contenders.map(\.name)).count == contenders.count else {
@@ -38,7 +40,8 @@ package struct BenchRunner: Sendable {
     }
 
     /// - Parameter progress: called before each measurement.
-    /// - Throws: the first error of a store, also when one does not hold what it was given. Folders are removed anyway.
+    /// - Throws: the first error of any store, including a failed verification of its content. The stores' directories
+    ///   are removed in any case.
     package func run(progress: (Progress) -> Void = { _ in }) throws(StorageError) -> BenchReport {
         var report = BenchReport(plan: plan, contenders: contenders, machine: HostInfo.description(of: folder))
         var done = 0

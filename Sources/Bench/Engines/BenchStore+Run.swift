@@ -14,7 +14,7 @@ extension BenchStore {
         case .overwrite:
             return try write(plan) { workload in workload.puts(workload.choice(cell.writers)) }
         case .delete:
-            // Each number of writers has its own part of the keys.
+            // Each writer count deletes its own share of the keys.
             let parts = plan.writers.count
             var next = workload.count * part / parts
             let last = workload.count * (part + 1) / parts
@@ -31,7 +31,8 @@ extension BenchStore {
         }
     }
 
-    /// Applies batches of `next` until the plan's limit is reached or none is left. Only the calls are measured.
+    /// Applies the batches from `next` until the plan's limit is reached or no batch is left. Only the store's calls
+    /// are timed.
     private func write(
         _ plan: BenchPlan, next: (inout BenchWorkload) -> [StorageOperation]
     ) throws(StorageError) -> BenchResult {
@@ -105,11 +106,11 @@ extension BenchStore {
     }
 }
 
-/// The work of one reading thread.
+/// The work of one reader thread.
 struct ReadLoop: Sendable {
-    /// The number of reads between two looks at the clock, each of which costs a tenth of a fast read.
+    /// The number of reads between two clock readings, each of which costs a tenth as much as a fast read.
     private static let run = 256
-    /// The number of reads after each run that are timed one by one, for the percentiles.
+    /// The number of reads after each run that are timed individually, for the percentiles.
     private static let singles = 16
 
     let keys: BenchKeys

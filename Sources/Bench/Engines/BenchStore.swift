@@ -43,7 +43,7 @@ final class BenchStore {
         try target.close()
     }
 
-    /// Continues with an empty store.
+    /// Replaces the store with an empty one.
     func startAnew() throws(StorageError) {
         try discard()
         folder = try BenchFolder(in: parent, name: contender.name)
@@ -53,7 +53,7 @@ final class BenchStore {
         workload = BenchWorkload(keys: workload.keys, values: workload.values)
     }
 
-    /// Stores every key that is missing, in batches that are large but not measured.
+    /// Stores every missing key, in large batches that are not timed.
     func fill() throws(StorageError) {
         var missing = workload.missing[...]
         while !missing.isEmpty {
@@ -63,11 +63,11 @@ final class BenchStore {
         }
     }
 
-    /// Closes an open store and removes its folder, even if closing fails.
+    /// Closes an open store and removes its directory, even if closing fails.
     func discard() throws(StorageError) {
         var failure: StorageError?
         if isOpen {
-            // A target is closed only once, even after an error: raw calls would free their handles twice.
+            // A target is closed only once, even after an error, because a baseline would free its handles twice.
             isOpen = false
             do throws(StorageError) { try target.close() } catch { failure = error }
         }
@@ -78,7 +78,7 @@ final class BenchStore {
         if let failure { throw failure }
     }
 
-    /// Measures one cell, and then checks that the store holds what it was given.
+    /// Measures one cell, and then verifies the store's content.
     func measure(_ cell: BenchCell, _ plan: BenchPlan, part: Int) throws(StorageError) -> BenchResult {
         if cell.mix == .load { try startAnew() } else if cell.mix != .delete || part == 0 { try fill() }
         if cell.mix == .scan { try target.prepareScans() }
@@ -99,7 +99,7 @@ final class BenchStore {
         return result
     }
 
-    /// Compares some keys, spread evenly.
+    /// Compares an evenly spaced sample of keys with their expected records.
     func verify(after work: String) throws(StorageError) {
         let reader = try target.reader()
         for index in stride(from: 0, to: workload.count, by: max(1, workload.count / 50)) {

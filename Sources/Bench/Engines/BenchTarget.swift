@@ -1,8 +1,8 @@
 package import KVProtocols
 
-/// A store that is measured: an engine, or raw calls of the library below one.
+/// A store that is measured: a backend, or raw calls to its underlying library.
 ///
-/// `apply`, `prepareScans` and `close` are called by one thread at a time, `reader` by any.
+/// `apply`, `prepareScans` and `close` are called by one thread at a time. Any thread may call `reader`.
 package protocol BenchTarget: AnyObject, Sendable {
     /// Applies the batch, which is durable on return.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
@@ -13,11 +13,11 @@ package protocol BenchTarget: AnyObject, Sendable {
     /// Called before scans are measured, outside of the measured time.
     func prepareScans() throws(StorageError)
 
-    /// Releases the folder. The data stays.
+    /// Releases the directory. The data remains.
     func close() throws(StorageError)
 }
 
-/// Reads for one thread, so that raw calls can keep a transaction or a connection of their own.
+/// A reader for one thread, so that a baseline can keep a transaction or a connection per thread.
 package protocol BenchReader: AnyObject {
     /// Fetches a record as the target's user would.
     /// - Returns: the length of its value; `nil` when there is no live record.
@@ -31,7 +31,7 @@ package protocol BenchReader: AnyObject {
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record?
 }
 
-/// Something that can be measured, by name.
+/// A named backend or baseline that can be measured.
 package struct BenchContender: Sendable {
     /// Unique within a comparison: `lmdb`, `raw-lmdb`.
     package let name: String
@@ -39,9 +39,9 @@ package struct BenchContender: Sendable {
     package let baseline: String?
     /// A sentence for the report about the cost of a write and a read.
     package let summary: String
-    /// Whether it is an engine of this program, not a baseline.
+    /// Whether this is one of the program's backends, as opposed to a baseline.
     package let isEngine: Bool
-    /// Opens it in an empty folder of mode 0700, or in one that it filled before.
+    /// Opens the target in an empty directory with mode 0700, or in one that it filled before.
     package let open: @Sendable (_ folder: String) throws(StorageError) -> any BenchTarget
 
     package init(
@@ -55,7 +55,7 @@ package struct BenchContender: Sendable {
         self.open = open
     }
 
-    /// An engine as a node uses it: through `any StorageBackend`.
+    /// A backend as a node uses it: through `any StorageBackend`.
     package init(engine factory: BackendFactory, baseline: String?) {
         self.init(
             name: factory.type, baseline: baseline, summary: "the backend (\(factory.summary)); verifies every read",
@@ -66,7 +66,7 @@ package struct BenchContender: Sendable {
     }
 }
 
-/// An engine of the registry.
+/// The target for a backend from the registry.
 final class EngineTarget: BenchTarget {
     private let backend: any StorageBackend
 

@@ -1,10 +1,11 @@
 import KVConformance
 import KVProtocols
 
-/// Threads that read at the same time.
+/// Runs concurrent reader threads.
 enum BenchThreads {
-    /// Runs `body` on `count` threads, with their numbers from 0, and waits for all; a single one is this thread.
-    /// - Throws: the first error in the order of the threads.
+    /// Runs `body` on `count` threads, numbered from 0, and waits for all of them. If `count` is 1, it runs on the
+    /// calling thread.
+    /// - Throws: the error of the lowest-numbered thread that failed.
     static func run<Value: Sendable>(
         _ count: Int, _ body: @escaping @Sendable (Int) throws(StorageError) -> Value
     ) throws(StorageError) -> [Value] {

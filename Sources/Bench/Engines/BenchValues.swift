@@ -2,7 +2,7 @@ import KVMeasure
 
 /// The values of a store, by the index of their key.
 enum BenchValues: Sendable {
-    /// Incompressible bytes. The keys take the sizes in turn; there is at least one.
+    /// Incompressible bytes. The keys cycle through the sizes, of which there is at least one.
     case random(sizes: [Int])
     /// One value for each key. An overwrite stores it again under a new version.
     case sampled([[UInt8]])

@@ -32,12 +32,12 @@ package struct BenchKeys: Sendable {
     }
 }
 
-/// The operations of one store: it remembers earlier ones and generates the next. Any record can be generated again
-/// from its number, for comparison.
+/// Generates the operations for one store, and tracks the content that they leave. Any record can be regenerated from
+/// its number, for verification.
 struct BenchWorkload: Sendable {
     let keys: BenchKeys
     let values: BenchValues
-    /// Per key: the number of its record; 0 when it has none.
+    /// For each key: the number of its current record; 0 if it has none.
     private var numbers: [UInt64]
     private var number: UInt64 = 0
     var random = BenchRandom(seed: 1)
@@ -50,7 +50,7 @@ struct BenchWorkload: Sendable {
 
     var count: Int { keys.keys.count }
 
-    /// The records of keys `range`, each new.
+    /// Puts of new records for the keys in `range`.
     mutating func puts(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
             number += 1
@@ -74,14 +74,14 @@ struct BenchWorkload: Sendable {
         }
     }
 
-    /// Chooses up to `count` different keys, ascending.
+    /// Chooses up to `count` distinct keys at random, in ascending order.
     mutating func choice(_ count: Int) -> [Int] {
         var chosen: Set<Int> = []
         for _ in 0..<count { chosen.insert(random.below(self.count)) }
         return chosen.sorted()
     }
 
-    /// What the store must hold for a key.
+    /// The record that the store must hold for a key.
     func expected(_ index: Int) -> Record? { numbers[index] == 0 ? nil : record(index, numbers[index]) }
 
     var missing: [Int] { numbers.indices.filter { numbers[$0] == 0 } }

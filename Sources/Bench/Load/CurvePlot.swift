@@ -2,7 +2,7 @@ import FoundationEssentials
 import Glibc
 import KVMeasure
 
-/// Curves over one axis as SVG text.
+/// A line chart as SVG text.
 struct CurvePlot {
     struct Curve {
         var name: String
@@ -13,7 +13,7 @@ struct CurvePlot {
     let caption: String
     let across: String
     let curves: [Curve]
-    /// Labelled marks on the horizontal axis; `nil`: only the two ends.
+    /// The labelled ticks on the horizontal axis. If `nil`, only the two ends are labelled.
     let ticks: [(Double, String)]?
     /// Whether the vertical axis is logarithmic.
     let isLogarithmic: Bool
@@ -68,7 +68,8 @@ struct CurvePlot {
         return text + "</svg></figure>\n"
     }
 
-    /// The axis marks that enclose the lowest and the highest value: powers of ten, or five equal steps from zero.
+    /// The ticks of the vertical axis, which enclose the lowest and the highest value: powers of ten, or five equal
+    /// steps from zero.
     private func uprightMarks(_ low: Double, _ high: Double) -> [Double] {
         if !isLogarithmic {
             var step = 1.0

@@ -1,16 +1,16 @@
 import NIOCore
 
-/// One HTTP/1.1 answer, parsed with as little work as the measurement allows, because the generator shares the machine
-/// with what it measures.
+/// One HTTP/1.1 response, parsed with as little work as the measurement allows, because the generator shares the
+/// machine with the servers under test.
 struct HTTPAnswer {
     var status: Int
-    /// The value of the requested field; empty when there is none.
+    /// The value of the requested header field; empty if it is absent.
     var field: [UInt8]
     private var body: ByteBuffer
 
-    /// Takes an answer from the front of `buffer`.
-    /// - Parameter name: the name of the requested field, in lower case.
-    /// - Returns: `nil` when the answer is incomplete; then nothing was taken.
+    /// Consumes a response from the front of `buffer`.
+    /// - Parameter name: the name of the requested header field, in lowercase.
+    /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
     static func take(from buffer: inout ByteBuffer, field name: String? = nil) throws(LoadProtocolError) -> HTTPAnswer?
     {
         guard let head = try Head.read(buffer.readableBytesView, field: name) else { return nil }
@@ -72,7 +72,7 @@ struct HTTPAnswer {
             body.writeBytes(bytes[data..<(next - 2)])
             place = next
         }
-        // Fields may follow the last chunk, then an empty line.
+        // Trailer fields may follow the last chunk, and then an empty line.
         while let (line, next) = try line(bytes, from: place) {
             if line.isEmpty { return (body, next - bytes.startIndex) }
             place = next
@@ -88,7 +88,8 @@ struct HTTPAnswer {
         return count
     }
 
-    /// The line from `place` on without its end, and the place of the next one; `nil` when it is incomplete.
+    /// The line that starts at `place`, without its terminator, and the start of the next line; `nil` if it is
+    /// incomplete.
     private static func line(
         _ bytes: ByteBufferView, from place: Int
     ) throws(LoadProtocolError) -> (ByteBufferView, Int)? {
@@ -105,7 +106,7 @@ struct HTTPAnswer {
         return (bytes[place..<(end - 1)], end + 1)
     }
 
-    /// Status line and fields.
+    /// The status line and the header fields.
     private struct Head {
         var status = 0
         /// The length in bytes, including the empty line.

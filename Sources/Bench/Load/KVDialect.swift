@@ -43,7 +43,7 @@ struct KVDialect: LoadDialect {
         }
     }
 
-    /// Does the same to a key and to a second one in its slot.
+    /// Writes a transaction that applies the same operation to a key and to a second key in the same slot.
     private func transact(
         _ key: [UInt8], _ operation: StaticString, _ rest: ArraySlice<UInt8>, into buffer: inout ByteBuffer
     ) {
@@ -99,7 +99,7 @@ struct KVDialect: LoadDialect {
             if question.isChecked, let fault = fault(answer, question) { return LoadAnswer(outcome: .wrong(fault)) }
             if wantsVersion, answer.field.isEmpty { return LoadAnswer(outcome: .wrong("a record without an ETag")) }
             return LoadAnswer(outcome: .done, version: answer.field)
-        // For a write, 404 means that the server is no such store; for a listing it would, too.
+        // For a write or a listing, 404 means that the server is not a kvstore node.
         case 404 where question.operation == .read || question.operation == .modify:
             return LoadAnswer(outcome: .missing)
         case 412: return LoadAnswer(outcome: .conflict)

@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// One client, with at most one operation in progress. For its event loop only.
+/// One client connection, with at most one operation in flight. Confined to its event loop.
 final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -30,7 +30,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
 
     var isFree: Bool { context != nil && pending == nil }
 
-    /// Sends an operation and reports its result to the worker. Only while free.
+    /// Sends an operation and reports its result to the worker. The connection must be free.
     func send(_ operation: LoadOperation, _ number: Int, due: UInt64, isChecked: Bool) {
         pending = Pending(
             question: LoadQuestion(operation: operation, isChecked: isChecked), number: number, due: due,
@@ -40,7 +40,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
-    /// Fails an operation that takes too long. The connection can't be used any more, as the answer may still arrive.
+    /// Fails an operation that has timed out. The connection can no longer be used, because the response may still
+    /// arrive.
     func expire(before time: UInt64) {
         guard let pending, pending.sent < time else { return }
         abandon(.failed("request timed out"))
@@ -57,7 +58,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     /// Closes the connection at the end of the run.
     func close() { context?.close(promise: nil) }
 
-    // MARK: - From the channel
+    // MARK: - Channel events
 
     func channelActive(context: ChannelHandlerContext) {
         self.context = context
@@ -100,7 +101,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
                 }
                 return
             }
-            // The buffer must be empty before the next request: remaining bytes would be mistaken for its answer.
+            // The buffer must be empty before the next request, because leftover bytes would be mistaken for its
+            // response.
             guard buffer.readableBytes == 0 else { throw LoadProtocolError("multiple responses to one request") }
             goOn(answer)
         } catch {

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Provides unique numbers of records, ascending: every `step`th from `next` on, limited to those that one server holds
-/// where servers hold parts.
+/// Yields unique record numbers in ascending order: every `step`th, starting at `next`. If each server holds only some
+/// of the records, it yields only those of one server.
 struct LoadCursor: Sendable {
     private(set) var next: Int
     let step: Int
@@ -20,7 +20,7 @@ struct LoadCursor: Sendable {
 
 /// The records that a server holds.
 struct LoadHoldings: Sendable {
-    /// Ranges of slots; `nil`: every server answers for every record.
+    /// The server's ranges of slots; `nil` if every server serves every record.
     let slots: [ClosedRange<UInt16>]?
     let names: LoadNames
 

@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// The protocol of a server: the bytes of requests, and the meaning of answers.
+/// The protocol of a server: encodes requests and interprets responses.
 protocol LoadDialect: Sendable {
     /// Appends the request for a record. For `modify` it is the read.
     func write(
@@ -11,20 +11,20 @@ protocol LoadDialect: Sendable {
     func writeConditionally(
         _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom)
 
-    /// Takes the answer from the front of the received bytes.
-    /// - Returns: `nil` when it is incomplete; then nothing was taken.
-    /// - Throws: when the bytes are no answer of this protocol.
+    /// Consumes a response from the front of the received bytes.
+    /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
+    /// - Throws: if the bytes are not a valid response in this protocol.
     func answer(
         from buffer: inout ByteBuffer, to question: LoadQuestion
     ) throws(LoadProtocolError) -> LoadAnswer?
 }
 
-/// The part of a request on which the meaning of its answer depends.
+/// The properties of a request that are needed to interpret its response.
 struct LoadQuestion {
     var operation: LoadOperation
     /// Whether this is the write of a `modify`.
     var isConditional = false
-    /// Whether the answer's content is checked, not only its status.
+    /// Whether the response's content is checked, not only its status.
     var isChecked = false
 }
 
@@ -37,20 +37,20 @@ struct LoadAnswer: Equatable {
         case conflict
         /// An error, with the server's name for it.
         case failed(String)
-        /// The answer reports success but has the wrong content.
+        /// The response reports success but has the wrong content.
         case wrong(String)
     }
 
     var outcome: Outcome
-    /// The record's version, where a conditional write will need it.
+    /// The record's version, if a conditional write will need it.
     var version: [UInt8] = []
 }
 
-/// The limits for answers of any server, in bytes.
+/// The limits for any server's responses, in bytes.
 enum LoadLimits {
     static let longestHead = 64 << 10
     static let longestBody = 64 << 20
-    /// The longest answer, including its head and the lines between chunks.
+    /// The longest response, including its headers and chunk framing.
     static let longestAnswer = 2 * longestBody
     /// The limit for a status line, a chunk length or an error.
     static let longestLine = 4 << 10
@@ -62,7 +62,7 @@ struct LoadProtocolError: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 }
 
-/// Names of records: the prefix and twelve digits.
+/// Generates the keys of records: the prefix and twelve digits.
 struct LoadNames: Sendable {
     static let digits = 12
     let prefix: [UInt8]
@@ -85,7 +85,7 @@ struct LoadNames: Sendable {
     }
 }
 
-/// Values of one length, letters and digits, generated before the measurement.
+/// Alphanumeric values of one length, generated before the measurement.
 enum LoadValues {
     private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 

@@ -9,13 +9,13 @@ package enum LoadDistribution: String, CaseIterable, Sendable {
     case zipfian
     /// As `zipfian`, with the newest records most popular.
     case latest
-    /// One after the other, starting again after the last.
+    /// The records in order, wrapping around after the last.
     case sequential
 }
 
-/// Draws ranks from a zipfian distribution: rank k with a probability in proportion to 1 / (k + 1)^0.99, as YCSB does.
+/// Draws ranks from a zipfian distribution: rank k has a probability proportional to 1 / (k + 1)^0.99, as in YCSB.
 ///
-/// Source: Gray and others, "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994.
+/// Source: Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994.
 struct ZipfRanks: Sendable {
     private static let theta = 0.99
     private let count: Double
@@ -32,7 +32,7 @@ struct ZipfRanks: Sendable {
         eta = (1 - pow(2 / self.count, 1 - theta)) / (1 - (1 + pow(0.5, theta)) / total)
     }
 
-    /// - Parameter uniform: from 0 up to, not including, 1.
+    /// - Parameter uniform: a uniform random number in `0..<1`.
     func rank(_ uniform: Double) -> Int {
         let place = uniform * total
         if place < 1 { return 0 }
@@ -50,9 +50,9 @@ struct LoadChooser: Sendable {
     private(set) var random: BenchRandom
 
     /// - Parameters:
-    ///   - records: the number of existing records, numbered from 0; 1 or more.
-    ///   - ranks: for `records` and distributions that need them.
-    ///   - first: where a sequential walk begins.
+    ///   - records: the number of existing records, which are numbered from 0. At least 1.
+    ///   - ranks: the ranks for `records`, if the distribution needs them.
+    ///   - first: the record at which the sequential distribution starts.
     init(_ distribution: LoadDistribution, records: Int, ranks: ZipfRanks?, seed: UInt64, first: Int) {
         self.distribution = distribution
         self.records = records

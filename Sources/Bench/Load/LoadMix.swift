@@ -1,17 +1,17 @@
 /// An operation of a client.
 package enum LoadOperation: String, CaseIterable, Sendable {
     case read
-    /// Reads an existing record.
+    /// Overwrites an existing record.
     case update
     /// Creates a new record.
     case insert
     /// Lists up to a hundred neighbouring records with their values.
     case scan
-    /// A read, then a write on condition that no other client wrote in between.
+    /// A read, and then a write that succeeds only if no other client wrote in between.
     case modify
-    /// Writes a record and its companion, all or nothing.
+    /// Atomically writes a record and its companion.
     case transact
-    /// Adds to two counters, all or nothing.
+    /// Atomically increments two counters.
     case count
 
     var place: Int { LoadOperation.allCases.firstIndex(of: self) ?? 0 }
@@ -24,8 +24,8 @@ package struct LoadMix: Sendable, Hashable {
     package var shares: [LoadOperation: Int]
     package var distribution: LoadDistribution
 
-    /// The workloads of YCSB (Cooper and others, "Benchmarking Cloud Serving Systems with YCSB", 2010), and those with
-    /// one kind of operation.
+    /// The YCSB workloads (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010), and workloads with a
+    /// single kind of operation.
     package static let presets: [LoadMix] = [
         LoadMix(name: "get", shares: [.read: 100], distribution: .uniform),
         LoadMix(name: "put", shares: [.update: 100], distribution: .uniform),

@@ -8,14 +8,15 @@ package struct LoadPlan: Sendable {
     package var threads = 1
     package var records = 100_000
     package var valueBytes = 100
-    /// The total number of operations per second, at fixed times; `nil`: every connection sends when it has its answer.
+    /// The total number of operations per second, sent on a fixed schedule (open loop). `nil` for a closed loop, in
+    /// which each connection sends its next request when it receives a response.
     package var rate: Int?
     package var warmUpSeconds = 3
     package var seconds = 10
     package var timeoutSeconds = 20
     /// Whether to put all records first.
     package var loads = true
-    /// Whether to check every answer during the measurement, too.
+    /// Whether to check every response during the measurement, too.
     package var checks = false
     package var seed: UInt64 = 1
     package var prefix = "bench/"
@@ -90,7 +91,7 @@ package struct LoadEndpoint: Sendable, Hashable, CustomStringConvertible {
         self.port = port
     }
 
-    /// `host:port`, possibly as a URL with `http://` before and `/` after it; `nil` for any other text.
+    /// Parses `host:port`, optionally with a leading `http://` and a trailing `/`; `nil` for any other text.
     package init?(_ text: String) {
         var rest = text[...]
         if rest.hasPrefix("http://") { rest = rest.dropFirst(7) }

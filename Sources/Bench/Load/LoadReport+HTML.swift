@@ -1,7 +1,7 @@
 import KVMeasure
 
 extension LoadReport {
-    /// One page without scripts or external resources: facts, figures, operations over time, latencies.
+    /// One page without scripts or external resources: the setup, the results, and plots of throughput and latency.
     package var html: String {
         let doubts = doubts.map { "<li>\(HTMLText.escape($0))</li>" }
         return HTMLText.page(
@@ -37,7 +37,7 @@ extension LoadReport {
         let curves = LoadOperation.allCases.compactMap { operation -> CurvePlot.Curve? in
             let latency = result.tally.latency(operation)
             guard latency.count > 0 else { return nil }
-            // Percentiles beyond one operation are meaningless.
+            // Omits the percentiles whose tail would hold less than one operation, because they are meaningless.
             let points = shares.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
                 place, share in
                 result.percentile(share, latency).map { (Double(place) / 10, max(Double($0) / 1e6, 0.001)) }

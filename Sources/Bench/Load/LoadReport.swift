@@ -2,7 +2,7 @@ package import FoundationEssentials
 import KVMeasure
 import KVSystem
 
-/// Formats a result for people and for programs.
+/// Formats a result as text, HTML or JSON.
 package struct LoadReport {
     let result: LoadResult
 
@@ -39,7 +39,7 @@ package struct LoadReport {
         return facts
     }
 
-    /// The doubts about the figures that a reader must know; empty if there are none.
+    /// Warnings that a reader needs to interpret the results; empty if there are none.
     var doubts: [String] {
         var doubts = tally.failures.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { name, count in
             "\(count) operations failed: \(name)"
@@ -68,7 +68,7 @@ package struct LoadReport {
     }
 
     private func row(_ name: String, _ latency: LatencyHistogram) -> [String] {
-        // Answers after the end have a latency but don't count towards the rate.
+        // Responses that arrive after the end have a latency but don't count towards the rate.
         let share = Double(latency.count) / Double(max(1, tally.latency.count))
         return [name, String(latency.count), BenchFormat.figure(result.perSecond * share)]
             + LoadResult.percentiles.map { percentile in
@@ -83,7 +83,7 @@ package struct LoadReport {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// One document; durations in nanoseconds.
+    /// The result as one JSON document. Durations are in nanoseconds.
     package func json() throws -> Data {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
@@ -124,7 +124,8 @@ package struct LoadReport {
         var generatorMicroseconds: Double
         /// Whether the load generator was a release build.
         var optimized = Build.isOptimized
-        /// The number of answered operations; the percentiles cover these and those never sent.
+        /// The number of operations that got a response. The percentiles cover these and the operations that were never
+        /// sent.
         var count: UInt64
         /// `null` where a percentile falls among operations that were never sent.
         var latencyNs: [String: UInt64?]

@@ -6,7 +6,7 @@ package struct LoadResult: Sendable {
     package var loading: LoadTally?
     package var loadingSeconds = 0.0
     package var tally: LoadTally
-    /// The generator's processor time during the measurement, in seconds.
+    /// The generator's CPU time during the measurement, in seconds.
     package var generatorSeconds = 0.0
 
     init(plan: LoadPlan) {
@@ -16,27 +16,27 @@ package struct LoadResult: Sendable {
 
     package var perSecond: Double { Double(tally.done) / Double(plan.seconds) }
 
-    /// Why the figures are useless; `nil` if they aren't.
+    /// Why the results are invalid; `nil` if they are valid.
     package var fault: String? {
         if tally.done == 0 { return "no operation completed" }
         return tally.wrong > 0 ? "\(tally.wrong) responses were wrong" : nil
     }
 
-    /// The latency that at least this share of operations did not exceed, in nanoseconds. Operations that were due and
+    /// The latency that at least this share of operations did not exceed, in nanoseconds. Operations that were due but
     /// never sent count as slower than all others.
     /// - Parameter latency: the latencies of the run, or of one kind of operation in it.
-    /// - Returns: `nil` when the percentile is among those never sent, or when there were none.
+    /// - Returns: `nil` if the percentile falls among the operations that were never sent, or if `latency` is empty.
     func percentile(_ share: Double, _ latency: LatencyHistogram) -> UInt64? {
         let answered = Double(latency.count)
         guard latency.count > 0 else { return nil }
-        // Operations that were never sent have no kind, so the proportions of the others are assumed.
+        // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed ones.
         let all = answered * (1 + Double(tally.neverSent) / Double(tally.latency.count))
         let place = max(1, (share * all).rounded(.up))
-        // The middle of a step, so that rounding can't reach the next one.
+        // Uses the midpoint between two ranks, so that rounding can't reach the next rank.
         return place <= answered ? latency.percentile((place - 0.5) / answered) : nil
     }
 
-    /// The generator's processor time per operation, in microseconds.
+    /// The generator's CPU time per operation, in microseconds.
     package var generatorMicroseconds: Double {
         let count = tally.latency.countAsInt + tally.failed
         return count > 0 ? generatorSeconds * 1e6 / Double(count) : 0

@@ -8,16 +8,17 @@ package enum LoadRun {
     package struct Progress: Sendable {
         package var stage: String
         package var done: Int
-        /// The number of operations; 0 when the stage ends by time.
+        /// The total number of operations; 0 if the stage has a fixed duration.
         package var total: Int
     }
 
-    /// Loads, warms up and measures as the plan says.
+    /// Loads the records, warms up and measures, as the plan specifies.
     ///
-    /// Connections and their threads exist for the run only. Broken connections are opened again, and their unanswered
-    /// operations count as failed. The warm-up checks every answer.
-    /// - Throws: `LoadError` when a server can't be reached at the start, when a record could not be loaded, or when an
-    ///   answer during the warm-up was wrong or failed with anything but 503, as later figures would mean nothing.
+    /// Connections and their threads exist only for the run. Broken connections are reopened, and their in-flight
+    /// operations count as failed. The warm-up checks every response.
+    /// - Throws: `LoadError` if a server can't be reached at the start, if a record could not be loaded, or if a
+    ///   response during the warm-up was wrong or failed with anything but 503, because the later results would be
+    ///   meaningless.
     package static func perform(
         _ plan: LoadPlan, progress: @escaping @Sendable (Progress) -> Void
     ) async throws -> LoadResult {
@@ -106,7 +107,7 @@ package enum LoadRun {
         }
         if plan.warmUpSeconds > 0 {
             let warmUp = phase(plan.warmUpSeconds, isChecked: true)
-            // An overloaded server refuses requests, which the measurement will show.
+            // An overloaded server rejects requests, which the measurement will show.
             let tally = try await watch(workers, "warming up", 0, progress, warmUp).0
             try demand(tally, "warming up", tolerating: ["status 503"])
         }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Tells all threads at once that their work has become pointless.
+/// A flag that stops all worker threads together, once their work has become pointless.
 final class LoadStop: Sendable {
     private let flag = Atomic<Bool>(false)
 

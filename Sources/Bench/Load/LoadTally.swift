@@ -2,8 +2,8 @@ package import KVMeasure
 
 /// The results of the operations of one phase.
 package struct LoadTally: Sendable {
-    /// The time from when an operation was due until its answer, without failures, by place in
-    /// `LoadOperation.allCases`. Answers after the phase's end are included, so that slow operations are not missed.
+    /// The time from when an operation was due until its response, excluding failures, indexed by position in
+    /// `LoadOperation.allCases`. Responses after the phase's end are included, so that slow operations are not missed.
     package private(set) var latencies = [LatencyHistogram](
         repeating: LatencyHistogram(), count: LoadOperation.allCases.count)
     /// The number of successes within the phase.
@@ -32,7 +32,7 @@ package struct LoadTally: Sendable {
         return all
     }
 
-    /// The number of answers that reported success but had the wrong content.
+    /// The number of responses that reported success but had the wrong content.
     package var wrong: Int { failures.filter { $0.key.hasPrefix(LoadTally.wrong) }.values.reduce(0, +) }
 
     mutating func send(_ server: Int) { sent[server] += 1 }
@@ -69,7 +69,7 @@ package struct LoadTally: Sendable {
     /// The maximum number of names, not counting `other`.
     private static let names = 64
 
-    /// Adds seconds at the end without any success.
+    /// Pads `seconds` with zeros up to this length.
     mutating func fill(seconds count: Int) {
         while seconds.count < count { seconds.append(0) }
     }

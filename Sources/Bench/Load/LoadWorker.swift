@@ -3,9 +3,10 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Some connections on one event loop, and their load. Everything but `finished` is for that loop only.
+/// Drives a set of connections on one event loop. Everything except `finished` is confined to that loop.
 ///
-/// `@unchecked Sendable`: passed to the loop once, after which only the loop touches it; `finished` is atomic.
+/// `@unchecked Sendable`: it is passed to the loop once, after which only the loop accesses it, and `finished` is
+/// atomic.
 final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of completed operations, for progress reports.
     let finished = Atomic<Int>(0)
@@ -18,28 +19,28 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     var random: BenchRandom
     private let stop: LoadStop
     private var connections: [LoadConnection<Dialect>] = []
-    /// The connections that wait until an operation is due, where times are fixed.
+    /// The connections that are waiting for an operation to become due, in an open loop.
     private var idle = LoadIdle<Dialect>()
-    /// The number of unanswered operations.
+    /// The number of operations in flight.
     private var underWay = 0
-    /// The time since when a server has had no connection from here.
+    /// For each server, the time at which this worker lost its last connection to it; `nil` while it has one.
     private var absences: [UInt64?]
     private var phase: LoadPhase?
     private var isClosing = false
     private var over: EventLoopPromise<LoadTally>?
     private var tally: LoadTally
-    /// The number of the phase's operations that were due and sent, where times are fixed.
+    /// The number of the phase's scheduled operations that have been sent, in an open loop.
     private var scheduled = 0
     private var alarm: Scheduled<Void>?
-    /// The loading progress by server; a single one where every server answers for every record.
+    /// The loading progress for each server. There is a single cursor if every server serves every record.
     private var loading: [LoadCursor] = []
     private var inserting: [LoadCursor]
     private var inserted: [Int] = []
 
     /// - Parameters:
-    ///   - place: the number among `plan.threads` workers.
+    ///   - place: this worker's index among the `plan.threads` workers.
     ///   - holdings: the records of each server.
-    ///   - stop: set when loading has failed, and checked.
+    ///   - stop: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is set.
     init(
         _ plan: LoadPlan, place: Int, loop: any EventLoop, holdings: [LoadHoldings], ranks: ZipfRanks?,
         stop: LoadStop = LoadStop(), makeDialect: @escaping @Sendable (Int) -> Dialect
@@ -66,7 +67,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     // MARK: - Connections
 
-    /// Opens the connections with these numbers among all; those of different servers alternate.
+    /// Opens the connections with these global indexes, which are assigned to the servers round-robin.
     func connect(_ numbers: [Int]) -> EventLoopFuture<Void> {
         EventLoopFuture.andAllSucceed(numbers.map { open(server: $0 % plan.endpoints.count) }, on: loop)
     }
@@ -100,7 +101,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         reopen(connection.server)
     }
 
-    /// Delays the attempt, as a server that is down would otherwise be dialled continuously.
+    /// Reconnects after a delay, because a server that is down would otherwise be dialled continuously.
     private func reopen(_ server: Int) {
         guard !isClosing else { return }
         loop.scheduleTask(in: .milliseconds(200)) {
@@ -116,7 +117,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     // MARK: - Phases
 
-    /// Works until the phase has ended and every current operation is complete.
+    /// Runs until the phase has ended and no operation is in flight.
     func run(_ phase: LoadPhase) -> EventLoopFuture<LoadTally> {
         let promise = loop.makePromise(of: LoadTally.self)
         over = promise
@@ -139,8 +140,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         return promise.futureResult
     }
 
-    /// Ends loading when a server stays away, for which it would otherwise wait for ever; other phases end by
-    /// themselves.
+    /// Aborts loading if a server stays unreachable, because it would otherwise wait forever. The other phases have a
+    /// fixed duration.
     private func giveUp(absentBefore time: UInt64) {
         guard phase?.kind == .loading, !stop.isSet else { return }
         for (server, since) in absences.enumerated() where since.map({ $0 < time }) ?? false {
@@ -166,8 +167,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Records a failure that belongs to no operation.
     func failed(_ name: String) { tally.fail(name) }
 
-    /// Gives a free connection its next operation, if one is due. Also called with a connection that isn't free any
-    /// more, because its operation may have been the last.
+    /// Gives a free connection its next operation, if one is due. It is also called with a connection that is no longer
+    /// free, because that connection's operation may have been the last of the phase.
     private func feed(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
@@ -178,7 +179,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         sendDue(phase)
     }
 
-    /// Sends due operations over free connections in turn, so that every server gets its share.
+    /// Sends the due operations over the free connections in turn, so that every server gets its share.
     private func sendDue(_ phase: LoadPhase) {
         var now = BenchClock.now()
         while now < phase.end, !idle.isEmpty {
@@ -193,9 +194,9 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         }
     }
 
-    /// Sets one timer for all waiting connections. It is never set for the end of the phase or later, when nothing is
-    /// sent, and only for future times: a timer without delay that sets itself again would keep the loop from reading
-    /// answers.
+    /// Sets one timer for all waiting connections. It is never set for the end of the phase or later, because nothing
+    /// is sent then. It is set only for future times, because a timer that reschedules itself without a delay would
+    /// keep the loop from reading responses.
     private func wake(at due: UInt64, _ now: UInt64, _ phase: LoadPhase) {
         guard alarm == nil, due < phase.end, due > now else { return }
         alarm = loop.scheduleTask(in: .nanoseconds(Int64(due - now))) {

@@ -7,7 +7,8 @@ struct RedisCluster: Equatable {
     var endpoint: LoadEndpoint
     var slots: [ClosedRange<UInt16>]
 
-    /// Queries the first server that answers. Returns masters with slots, in the order of their addresses.
+    /// Queries the endpoints in order, until one returns a valid slot map. Returns the masters that have slots, sorted
+    /// by address.
     static func look(_ endpoints: [LoadEndpoint]) async throws(LoadError) -> [RedisCluster] {
         var problems: [String] = []
         for endpoint in endpoints {
@@ -60,7 +61,8 @@ struct RedisCluster: Equatable {
         }
     }
 
-    /// Reads the answer to `CLUSTER NODES`: a line per server with id, address, flags, six more fields, then slots.
+    /// Parses the reply to `CLUSTER NODES`: one line per server, with its ID, address, flags, five more fields, and
+    /// then its slots.
     static func parse(_ text: String) -> [RedisCluster] {
         var result: [RedisCluster] = []
         for line in text.split(whereSeparator: \.isNewline) {
@@ -68,7 +70,7 @@ struct RedisCluster: Equatable {
             guard fields.count > 8, fields[2].split(separator: ",").contains(where: { $0 == "master" }) else {
                 continue
             }
-            // host:port@port of the bus,name
+            // The address has the form `host:port@busport,name`.
             guard let endpoint = LoadEndpoint(String(fields[1].prefix { $0 != "@" })) else { continue }
             let slots = fields[8...].compactMap { field -> ClosedRange<UInt16>? in
                 let ends = field.split(separator: "-").map { UInt16($0) }
@@ -82,7 +84,7 @@ struct RedisCluster: Equatable {
     }
 }
 
-/// Asks `CLUSTER NODES` and collects the answer.
+/// Sends `CLUSTER NODES` and collects the reply.
 private final class RedisQuestion: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -26,7 +26,7 @@ struct RedisDialect: LoadDialect {
         }
     }
 
-    /// `LoadTarget.operations` leaves `modify` out.
+    /// Never called, because `LoadTarget.operations` excludes `modify` for Redis.
     func writeConditionally(
         _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
@@ -60,11 +60,11 @@ struct RedisDialect: LoadDialect {
     }
 }
 
-/// One reply, as far as this protocol needs it: no arrays.
+/// One RESP reply. Arrays are not supported, because the load generator does not need them.
 enum RedisReply: Equatable {
     case simple(String)
     case error(String)
-    /// A string of this number of bytes.
+    /// A bulk string of this length in bytes.
     case bulk(Int)
     case none
 

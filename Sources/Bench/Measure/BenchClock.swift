@@ -1,14 +1,14 @@
 import KVSystem
 
-/// What takes time is measured with: clocks of the system, in nanoseconds.
+/// The system clocks that benchmarks use, in nanoseconds.
 package enum BenchClock {
     /// The time of a monotonic clock.
     @inline(__always)
     package static func now() -> UInt64 { Clocks.monotonicNanoseconds() }
 
-    /// How long the processor has worked for this thread, in the program and in the kernel.
+    /// The CPU time of this thread: user plus system time.
     package static func threadTime() -> UInt64 { Clocks.threadCPUNanoseconds() }
 
-    /// How long the processors have worked for this process, in the program and in the kernel.
+    /// The CPU time of this process: user plus system time.
     package static func processTime() -> UInt64 { Clocks.processCPUNanoseconds() }
 }

@@ -1,4 +1,4 @@
-/// Figures for people.
+/// Formats numbers for display.
 package enum BenchFormat {
     /// Rounds to three significant digits and separates thousands: 1234567 is "1,230,000".
     package static func figure(_ value: Double) -> String {
@@ -36,7 +36,7 @@ package enum BenchFormat {
         return (value < 0 ? "-" : "") + ([rest] + groups.reversed()).joined(separator: ",")
     }
 
-    /// A duration in its own unit.
+    /// Formats a duration in the largest unit that fits.
     package static func duration(nanoseconds: Double) -> String {
         for (unit, size) in [("s", 1e9), ("ms", 1e6), ("µs", 1e3)] where nanoseconds >= size {
             return figure(nanoseconds / size) + " " + unit
@@ -58,7 +58,8 @@ package enum BenchFormat {
 
     package static func ratio(_ value: Double) -> String { decimals(value, 2) }
 
-    /// Lines of a table whose rows all have as many cells: the first column to the left, figures to the right.
+    /// Formats a table as lines, with the first column left-aligned and the other columns right-aligned. All rows must
+    /// have the same number of cells.
     package static func aligned(_ rows: [[String]]) -> [String] {
         let widths = (rows.first ?? []).indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
         return rows.map { row in

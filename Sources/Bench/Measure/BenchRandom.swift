@@ -1,4 +1,5 @@
-/// xorshift64* (Vigna, 2016): a few instructions, so that choosing a key costs little beside reading it.
+/// xorshift64* (Vigna, 2016). It takes only a few instructions, so that choosing a key costs little compared with
+/// reading it.
 package struct BenchRandom: Sendable {
     private var state: UInt64
 

@@ -1,10 +1,10 @@
-/// The median and the range of some figures.
+/// The median and the range of a set of values.
 package struct BenchSpread: Hashable, Sendable {
     package let median: Double
     package let lowest: Double
     package let highest: Double
 
-    /// All zero for no figures.
+    /// All fields are zero if there are no values.
     package init(_ figures: [Double]) {
         let sorted = figures.sorted()
         guard let first = sorted.first, let last = sorted.last else {

@@ -1,4 +1,4 @@
-/// Text in a page.
+/// Builds HTML for reports.
 package enum HTMLText {
     package static func escape(_ text: String) -> String {
         var result = ""
@@ -8,7 +8,7 @@ package enum HTMLText {
             case "<": result += "&lt;"
             case ">": result += "&gt;"
             case "\"": result += "&quot;"
-            // Control characters are allowed in no page.
+            // Control characters are not allowed in HTML.
             case _ where character.value < 0x20 || 0x7F...0x9F ~= character.value: result += " "
             default: result.unicodeScalars.append(character)
             }
@@ -16,10 +16,10 @@ package enum HTMLText {
         return result
     }
 
-    /// A whole page without scripts or external resources, light or dark as the reader prefers.
+    /// A whole page without scripts or external resources, in the reader's preferred light or dark theme.
     /// - Parameters:
-    ///   - colours: custom properties and their values in light, then in dark.
-    ///   - style: additional styles beside those of tables and figures.
+    ///   - colours: CSS custom properties with their values, for the light and the dark theme.
+    ///   - style: CSS in addition to the built-in styles for tables and charts.
     ///   - body: the escaped content below the title.
     package static func page(
         title: String, colours: (light: String, dark: String), style: String, body: String
@@ -49,7 +49,7 @@ package enum HTMLText {
         return "<div class=\"scroll\"><table class=\"facts\">\(rows.joined())</table></div>\n"
     }
 
-    /// A table of figures below their names.
+    /// A table with a header row.
     package static func table(_ head: [String], _ rows: [[String]]) -> String {
         let head = head.map { "<th>\(escape($0))</th>" }
         let rows = rows.map { "<tr>" + $0.map { "<td>\(escape($0))</td>" }.joined() + "</tr>\n" }

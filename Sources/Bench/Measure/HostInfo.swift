@@ -1,12 +1,12 @@
 import Glibc
 import KVSystem
 
-/// Information from the system about itself and about this process.
+/// Information about the host and about this process.
 package enum HostInfo {
     package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
-    /// The number of bytes that this process has written to disks; `nil` where the kernel doesn't count them, which
-    /// includes folders in memory.
+    /// The number of bytes that this process has written to disk; `nil` if the kernel doesn't count them, as for a
+    /// directory on tmpfs.
     package static func bytesWritten(below folder: String) -> UInt64? {
         guard fileSystem(of: folder) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
         return field("write_bytes:", in: text)
@@ -30,7 +30,7 @@ package enum HostInfo {
         return memory()?.own
     }
 
-    /// Names and values for the head of a report.
+    /// Names and values for the header of a report.
     package static func description(of folder: String) -> [(String, String)] {
         var system = utsname()
         var result = [("processors", String(processors))]
@@ -50,7 +50,7 @@ package enum HostInfo {
         return result
     }
 
-    /// The type of the file system that the folder lies on, from the system's list of mounts.
+    /// The type of the file system that holds the directory, from the system's mount table.
     package static func fileSystem(of folder: String) -> String {
         guard let resolved = realpath(folder, nil) else { return "unknown" }
         defer { free(resolved) }
@@ -72,7 +72,7 @@ package enum HostInfo {
         return nil
     }
 
-    /// A small file of the kernel; `nil` where there is none.
+    /// The content of a small kernel file; `nil` if it does not exist.
     private static func contents(_ path: String) -> String? {
         guard let file = fopen(path, "r") else { return nil }
         defer { fclose(file) }

@@ -1,9 +1,10 @@
-/// Counts of durations, in buckets narrower than 1 % of the values they hold: 128 of equal width for each doubling.
+/// A histogram of durations. Each power of two is divided into 128 equal buckets, so a bucket is narrower than 1% of
+/// the values that it holds.
 ///
 /// The layout is that of HDR histograms: exact below 256 ns, an error below 1/128 up to 73 minutes, and a constant size
-/// of 36 KiB. Longer durations count into the last bucket; `longest` stays exact.
+/// of 36 KiB. Longer durations are counted in the last bucket, but `longest` stays exact.
 package struct LatencyHistogram: Sendable, Hashable {
-    /// 2^7 buckets for each doubling.
+    /// 2^7 buckets for each power of two.
     private static let precision = 7
     private static let limit: UInt64 = 1 << 42
 
@@ -27,8 +28,8 @@ package struct LatencyHistogram: Sendable, Hashable {
         longest = max(longest, other.longest)
     }
 
-    /// The shortest duration that at least the share `fraction` (0 to 1) of operations did not exceed, in nanoseconds,
-    /// at most 0.8 % above the exact one; 0 when nothing was recorded.
+    /// The shortest duration that at least the share `fraction` (0 to 1) of operations did not exceed, in nanoseconds.
+    /// The result is at most 0.8% above the exact value, and 0 if nothing was recorded.
     package func percentile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
         let wanted = max(1, UInt64((fraction * Double(count)).rounded(.up)))
@@ -40,7 +41,7 @@ package struct LatencyHistogram: Sendable, Hashable {
         return longest
     }
 
-    /// The first two doublings share buckets of width 1; from there each doubling has its own 128.
+    /// Values below 256 have buckets of width 1. Above that, each power of two has its own 128 buckets.
     private static func index(_ value: UInt64) -> Int {
         guard value >= 2 << precision else { return Int(value) }
         let shift = UInt64.bitWidth - 1 - value.leadingZeroBitCount - precision

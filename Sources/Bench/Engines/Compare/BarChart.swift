@@ -5,7 +5,7 @@ import KVMeasure
 struct BarChart {
     struct Bar {
         let label: String
-        /// Follows the label, even if that is shortened.
+        /// A suffix for the label, which is kept even if the label is truncated.
         let mark: String
         let value: Double
         /// The value as it is printed after the bar.

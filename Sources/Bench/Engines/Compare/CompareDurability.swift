@@ -1,5 +1,5 @@
-/// Whether a backend keeps acknowledged writes through a power cut. One that does not sync wins every write benchmark,
-/// so a plugin is ranked only after it has passed a check.
+/// Whether a backend keeps acknowledged writes through a power failure. A backend that does not sync wins every write
+/// benchmark, so a plugin is ranked only after it has passed a check.
 package enum CompareDurability: Codable, Hashable, Sendable {
     /// The backend comes with kvstore, whose tests cover it.
     case builtIn

@@ -34,7 +34,8 @@ struct CompareExclusion {
 
     var text: String { "\(introduction) \(command)" }
 
-    /// The first and the last line. A trace of system calls lies between them, which `kv backend verify` prints.
+    /// Keeps the first and the last line. The lines between them are a trace of system calls, which `kv backend verify`
+    /// prints.
     private static func shortened(_ text: String) -> String {
         let lines = text.split(separator: "\n").map { $0.drop { $0 == " " } }
         let line = (Array(lines.prefix(1)) + Array(lines.dropFirst().suffix(1))).joined(separator: " ")

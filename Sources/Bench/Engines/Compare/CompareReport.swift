@@ -45,7 +45,7 @@ package struct CompareReport: Sendable {
 
     var workload: String { "\(dataSummary); medians of \(plan.rounds) rounds." }
 
-    /// What a reader needs to interpret the columns.
+    /// The legend that explains the columns.
     var legend: String {
         let writes =
             exclusions.isEmpty
@@ -57,7 +57,7 @@ package struct CompareReport: Sendable {
             """
     }
 
-    /// Which backend is best at what, in sentences.
+    /// Sentences that name the best backends for each metric.
     package var findings: [String] {
         guard ranked.count > 1 else { return [] }
         var groups: [(names: [String], metrics: [String])] = []

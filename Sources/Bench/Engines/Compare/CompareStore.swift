@@ -75,7 +75,8 @@ package struct CompareStore {
         return workload
     }
 
-    /// Applies the batches and returns the bytes on disk after a restart, at which backends empty their own logs.
+    /// Applies the batches and returns the bytes on disk after a restart, because backends truncate their own logs when
+    /// they restart.
     private func change(
         _ workload: BenchWorkload, _ batches: [[Int]], _ name: String, _ progress: (Double) -> Void,
         operations: (inout BenchWorkload, [Int]) -> [StorageOperation]

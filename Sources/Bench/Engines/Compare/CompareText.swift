@@ -1,6 +1,6 @@
 import KVMeasure
 
-/// Short figures and wrapped prose for the comparison's output.
+/// Formats compact numbers and wrapped prose for the comparison's output.
 enum CompareText {
     static let width = 80
 

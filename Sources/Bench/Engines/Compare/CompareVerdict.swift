@@ -56,7 +56,7 @@ package enum CompareVerdict {
     package static func noiseWarning(_ rows: [CompareRow]) -> String? {
         let isNoisy = ranked(rows).contains { row in
             let rates = (row.samples[.mixed] ?? []).sorted()
-            // A win survives this many disturbed rounds.
+            // Ignores the slowest fifth of the rounds, because a win survives that many noisy rounds.
             let usual = rates.dropFirst(rates.count / 5)
             return (usual.last ?? 0) > 2 * (usual.first ?? 0)
         }
