@@ -1,22 +1,22 @@
 internal import KVSecurity
 package import NIOSSL
 
-/// The credentials of a client for an encrypted cluster, and the authorities that it trusts.
+/// A client's credentials for a cluster that uses TLS, and the CAs that the client trusts.
 public struct Access: Sendable {
     let token: String?
-    /// `nil`: the authorities that the system trusts.
+    /// `nil` uses the system's trusted CAs.
     let encryption: TLSConfiguration?
     /// The source of `encryption`, if that is a file.
     private(set) var authority: AuthorityFile?
 
-    /// For a cluster without encryption, or one whose certificate the system trusts.
+    /// For a cluster without TLS, or one whose certificate the system trusts.
     public init() { self.init(encryption: nil, token: nil) }
 
     /// - Parameters:
-    ///   - token: as `kv security` printed it; `nil` for a cluster that wants none.
-    ///   - authority: the path of the cluster's `ca.crt`; `nil` for the authorities that the system trusts. Clients
-    ///     reload the file when it changes.
-    /// - Throws: `StoreError` of the kind `invalid` when a token can't be one, or the file holds no certificate.
+    ///   - token: as printed by `kv security`; `nil` for a cluster that requires none.
+    ///   - authority: the path of the cluster's `ca.crt`; `nil` uses the system's trusted CAs. Clients reload the file
+    ///     when it changes.
+    /// - Throws: `StoreError` of the kind `invalid` if the token is malformed, or the file holds no certificate.
     public init(token: String?, authority: String? = nil) throws(StoreError) {
         if let token, !Access.isToken(token) {
             throw StoreError(.invalid, "the token is invalid: it may contain only letters, digits and . _ ~ + / - =")
@@ -35,10 +35,10 @@ public struct Access: Sendable {
         self.token = token
     }
 
-    /// Whether addresses without a scheme count as encrypted.
+    /// Whether addresses without a scheme default to HTTPS.
     var isForEncryption: Bool { token != nil || encryption != nil }
 
-    /// Whether nobody can read the token in transit.
+    /// Whether the token is safe from eavesdropping in transit to this address.
     package func mayBeSent(to address: ServerAddress) -> Bool {
         token == nil || address.isEncrypted || address.isLocal
     }

@@ -1,6 +1,6 @@
 package import KVProtocols
 
-/// The checks that no cluster's configuration can change. They throw `StoreError` of the kind `invalid`.
+/// The argument checks that do not depend on a cluster's configuration. They throw `StoreError` of the kind `invalid`.
 package enum Arguments {
     /// The longest value that any cluster can be configured to accept.
     private static let longestValue = 64 << 20

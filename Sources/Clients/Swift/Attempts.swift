@@ -1,4 +1,4 @@
-/// The time of one call, and pauses that grow between its attempts.
+/// The deadline of one call, and the exponential backoff between its attempts.
 package struct Attempts: Sendable {
     private static let pauses = (first: Duration.milliseconds(20), longest: Duration.seconds(1))
 
@@ -11,29 +11,30 @@ package struct Attempts: Sendable {
         deadline = .now + limit
     }
 
-    /// The remaining time, and never zero, because the caller has already decided to try.
+    /// The remaining time. Never zero, because the caller has already decided to make an attempt.
     var left: Duration { max(.milliseconds(1), deadline - .now) }
 
     var isRetry: Bool { next != Attempts.pauses.first }
 
-    /// Whether the call has so much time that it can wait for others.
+    /// Whether the call has enough time to wait for other calls and share a request with them.
     var mayShareRequest: Bool { limit >= .milliseconds(500) && left >= .milliseconds(250) }
 
     /// How long the preferred server may take to respond to a probe before another is used.
     var headStart: Duration { min(.milliseconds(100), limit / 8) }
 
-    /// The time that one server gets. A node without a quorum holds a request for as long as it is allowed to.
+    /// The time allowed for one server. A node without a quorum holds a request for as long as it is allowed to.
     package func share(isWrite: Bool, leavesTime: Bool) -> Duration {
         if leavesTime { return min(left, limit / (isWrite ? 2 : 3)) }
         return isWrite ? left : min(left, max(.seconds(1), limit / 3))
     }
 
-    /// The timeout for a server. It is a little shorter, so that the response arrives before the client gives up.
+    /// The timeout to send to a server. It is a little shorter than `limit`, so that the response arrives before the
+    /// client gives up.
     package static func serverMilliseconds(within limit: Duration) -> Int {
         max(1, Int(min(limit / .milliseconds(1) * 0.9, 60_000)))
     }
 
-    /// Repeats `attempt` until it succeeds, as long as it cannot have had an effect and there is time.
+    /// Retries `attempt` until it succeeds, as long as it cannot have had an effect and time remains.
     package mutating func run<Result>(
         isWrite: Bool, _ attempt: (Attempts) async throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
@@ -55,7 +56,7 @@ package struct Attempts: Sendable {
         ContinuousClock.now + pause + min(.milliseconds(500), limit / 4) < deadline
     }
 
-    /// The last attempt made progress, so the next one gets the full time.
+    /// Restarts the timeout after an attempt has made progress, so that the next one gets the full time.
     mutating func succeeded() { self = Attempts(within: limit) }
 
     /// Waits before another attempt.
@@ -70,7 +71,7 @@ package struct Attempts: Sendable {
     /// - Returns: whether the task is not cancelled.
     mutating func pauseAnyway() async -> Bool { await Attempts.wait(takePause()) }
 
-    /// Shortens the pause at random by up to half, so that clients that failed together don't retry together.
+    /// Adds jitter, shortening the pause by up to half, so that clients that failed together don't retry together.
     private mutating func takePause() -> Duration {
         defer { next = min(next * 2, Attempts.pauses.longest) }
         return next * Double.random(in: 0.5...1)

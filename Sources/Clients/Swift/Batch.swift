@@ -38,9 +38,9 @@ public struct BatchResult: Hashable, Sendable {
     public var entry: Entry?
     /// The version that a `put` or an `increment` has written.
     public var version: Version?
-    /// The sum of an `increment`.
+    /// The new value after an `increment`.
     public var number: Int64?
-    /// The error that the operation would have thrown by itself; `nil` when it succeeded.
+    /// The error that the operation would have thrown as a single call, or `nil` if it succeeded.
     public var error: StoreError?
 
     package init(entry: Entry? = nil, version: Version? = nil, number: Int64? = nil, error: StoreError? = nil) {
@@ -52,17 +52,17 @@ public struct BatchResult: Hashable, Sendable {
 }
 
 extension StoreClient {
-    /// Runs many operations with few requests, and returns the result of each, in the same order.
+    /// Runs many operations in few requests, and returns their results in the same order.
     ///
-    /// The operations are not atomic together: each may fail while others succeed, so check every `error`. Operations
-    /// on one key run in the order given. When the store refuses an operation as invalid, such as one whose value is
-    /// too large for the cluster, it refuses all operations of the same request.
+    /// The batch is not atomic: each operation may fail while others succeed, so check every `error`. Operations on one
+    /// key run in the order given. If the store rejects an operation as invalid, such as one whose value is too large
+    /// for the cluster, it rejects all operations in the same request.
     ///
-    /// Each 1000 operations share the client's timeout. Those that have not started by then fail as `notApplied`, or
-    /// as `unavailable` if they are gets.
+    /// Each group of 1000 operations shares the client's timeout. Operations that have not started by then fail as
+    /// `notApplied`, or as `unavailable` if they are gets.
     ///
-    /// Cost: a request for each 1000 operations or 2 MiB of values, and more for retries.
-    /// - Throws: `StoreError` of the kind `invalid` when an operation is malformed. Nothing was done then.
+    /// Cost: one request per 1000 operations or 2 MiB of values, and more for retries.
+    /// - Throws: `StoreError` of the kind `invalid` if an operation is malformed. In that case, no operation has run.
     public func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {
         try await connection.batch(operations)
     }

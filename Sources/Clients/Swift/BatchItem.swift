@@ -39,7 +39,7 @@ struct BatchItem: BatchPart {
         return body + Array("]}".utf8)
     }
 
-    /// `nil` when the document doesn't answer this operation.
+    /// `nil` if `result` is not a valid result for this operation.
     func result(_ result: BatchResultsDocument.Result) -> BatchResult? {
         guard result.op == document.op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
         let version = result.version.flatMap { Version($0) }

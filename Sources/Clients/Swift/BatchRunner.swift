@@ -49,7 +49,7 @@ package struct BatchRunner<Item: BatchPart> {
             for (index, result) in zip(left, found) { results[index] = result }
             left = Self.repeatable(left, items, results)
             if found.contains(where: { $0.error?.code == Reply.cutOff }) {
-                // The answer was full, and the next request asks for the rest.
+                // The response reached its size limit, so the next request fetches the rest.
                 attempts.succeeded()
             } else if !left.isEmpty, !(await attempts.pause()) {
                 break

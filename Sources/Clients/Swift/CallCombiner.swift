@@ -36,9 +36,9 @@ final class CallCombiner: Sendable {
         var hasTimer: Bool = false
     }
 
-    /// How long calls are sent alone after a server has shown that it has no streamed batches.
+    /// How long calls are sent alone after a server has shown that it does not support streamed batches.
     private static let unsupportedPause: Duration = .seconds(60)
-    /// The same after a batch that was of no use.
+    /// The same after a batch with the verdict `.useless`.
     private static let shortPause: Duration = .seconds(1)
 
     private let transport: Transport
@@ -106,7 +106,7 @@ final class CallCombiner: Sendable {
         }
     }
 
-    /// Changes a lane, and sends the calls that may leave now.
+    /// Changes a lane, and sends the calls that are now due.
     private func advance(_ destination: Destination, _ change: (inout Lane) -> Void) {
         let now: ContinuousClock.Instant = .now
         let (request, headers, timer) = lanes.locked { lanes in

@@ -1,15 +1,16 @@
 /// Decides when the reads, or the writes, for one server are sent, and which of them share a request.
 ///
-/// A call leaves at once while few requests are in flight. Otherwise it waits until one of them ends or is overdue.
+/// A call is sent immediately while few requests are in flight. Otherwise it waits until one of them completes or is
+/// overdue.
 struct CallQueue<Call: Sendable>: Sendable {
     typealias Instant = ContinuousClock.Instant
 
-    /// The longest time for which a request, which may be stalled, keeps calls waiting.
+    /// The longest time that a request, which may be stalled, can keep calls waiting.
     static var patience: Duration { .milliseconds(10) }
     private static var maximumFlights: Int { 2 }
     /// A node runs this many operations of a batch concurrently, so none of them waits for a stalled one.
     private static var maximumCalls: Int { 64 }
-    /// With one more call, a request still takes a node's fast path.
+    /// Low enough that a request with one more call still takes a node's fast path.
     private static var targetBytes: Int { 46 << 10 }
 
     private var flights: [(id: UInt64, since: Instant)] = []
@@ -17,10 +18,10 @@ struct CallQueue<Call: Sendable>: Sendable {
     private var waiting: [Call] = []
     private var waitingBytes: Int = 0
 
-    /// When `takeRequest` returns the waiting calls at the latest; `nil` without any.
+    /// The latest time at which `takeRequest` returns the waiting calls, or `nil` if there are none.
     var dueAt: Instant? { waiting.isEmpty ? nil : flights.first.map { $0.since + Self.patience } }
 
-    /// Starts a request for a call that is not queued, unless it should be.
+    /// Starts a request for a single call. Returns `nil` if the call should be queued instead.
     mutating func startAlone(at now: Instant) -> UInt64? { waiting.isEmpty && hasRoom(at: now) ? start(at: now) : nil }
 
     mutating func add(_ call: Call, bytes: Int) {
@@ -28,7 +29,7 @@ struct CallQueue<Call: Sendable>: Sendable {
         waitingBytes += bytes
     }
 
-    /// The calls that leave now. Call it after each change, and at `dueAt`.
+    /// The calls to send now. Call it after each change, and at `dueAt`.
     mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
         let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
         guard !waiting.isEmpty, hasRoom(at: now) || isFull else { return nil }
@@ -45,7 +46,8 @@ struct CallQueue<Call: Sendable>: Sendable {
 
     private mutating func start(at now: Instant) -> UInt64 {
         lastID += 1
-        // Full requests leave beyond the limit. They are not tracked, so that they cannot prolong another call's wait.
+        // Full requests are sent even beyond the limit. They are not tracked, so they cannot prolong another call's
+        // wait.
         if flights.count < Self.maximumFlights { flights.append((lastID, now)) }
         return lastID
     }

@@ -6,9 +6,9 @@ internal import Synchronization
 /// A call that waits to be sent together with others, and then for its result.
 final class CombinedCall: Sendable {
     enum Delivery: Sendable {
-        /// Nothing of the call has been applied. It sends its own request, and then releases the slot.
+        /// The call has had no effect. It must send its own request, and then release the slot.
         case alone(CallCombiner.Slot?)
-        /// - Parameter leader: the name of the node that leads the key, if the result shows it.
+        /// - Parameter leader: the name of the key's leader, if the result includes it.
         case result(BatchResult, leader: String?)
         case failure(StoreError)
     }
@@ -63,8 +63,8 @@ final class CombinedCall: Sendable {
         (self.operation, self.json, self.deadlines) = (operation, json.finishBytes(), deadlines)
     }
 
-    /// Divides calls into requests. One has the earliest deadlines of its calls, which costs none of them more than a
-    /// twentieth of its time.
+    /// Divides calls into requests. A request uses the earliest deadlines of its calls, which costs no call more than
+    /// 5% of its time.
     static func requests(for calls: [CombinedCall], at now: ContinuousClock.Instant) -> [[CombinedCall]] {
         var requests: [[CombinedCall]] = []
         for call in calls {
@@ -111,7 +111,7 @@ final class CombinedCall: Sendable {
         }
     }
 
-    /// Returns `false` if the call has ended before.
+    /// Returns `false` if the call has already finished.
     @discardableResult
     func deliver(_ delivery: Delivery) -> Bool {
         guard case .waiting(let continuation, _) = finish() else { return false }

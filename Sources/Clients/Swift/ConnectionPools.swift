@@ -10,16 +10,18 @@ final class ConnectionPools: Sendable {
     private struct Key: Hashable {
         /// The index in `NameLoops`; `nil` for IP addresses.
         let loop: Int?
-        /// `nil` for requests. A read timeout applies to a whole client, so streams have one for each value, 1 to 60.
+        /// `nil` for ordinary requests. A read timeout applies to a whole client, so streams have a separate client for
+        /// each value from 1 to 60.
         let heartbeatSeconds: Int?
     }
 
     /// For resolving a name, connecting and the TLS handshake together. An attempt continues after the request that
     /// started it has given up, and the next request gets its connection.
     private static let connectTimeout: TimeAmount = .seconds(10)
-    /// The connections to one server. Further concurrent requests wait for a free one.
+    /// The maximum number of connections to one server. Additional concurrent requests wait for a free one.
     private static let connections: Int = 64
-    /// The streams to one server. There are no more ports, so it is the server that rejects a stream, with a reason.
+    /// The maximum number of streams to one server. It equals the number of ports, so that the server is the one to
+    /// reject a stream, and gives a reason.
     private static let streams: Int = 65_535
 
     private let encryption: TLSConfiguration?
@@ -32,7 +34,7 @@ final class ConnectionPools: Sendable {
     }
 
     deinit {
-        // The result of the shutdown can't be reported to anyone.
+        // There is no caller to report the result of the shutdown to.
         for client in clients.locked({ Array($0.values) }) { client.shutdown { _ in } }
     }
 

@@ -15,9 +15,9 @@ package struct ConnectionSettings: Sendable {
 
     /// - Parameters:
     ///   - readTimeout: the longest pause in a response; `nil` leaves it to the request's deadline.
-    ///   - deliveryTimeout: when the kernel discards a request that the server does not receive. With `nil` it keeps
+    ///   - deliveryTimeout: how long the kernel tries to deliver a request before discarding it. With `nil` it keeps
     ///     retransmitting for minutes, even after the connection is closed.
-    ///   - connectionsPerHost: further concurrent requests wait for a free connection.
+    ///   - connectionsPerHost: additional concurrent requests wait for a free connection.
     package init(
         connectTimeout: TimeAmount, readTimeout: TimeAmount? = nil, deliveryTimeout: TimeAmount? = nil,
         connectionsPerHost: Int
@@ -34,7 +34,7 @@ package struct ConnectionSettings: Sendable {
             tlsConfiguration: tls, redirectConfiguration: .disallow, timeout: timeout,
             connectionPool: .init(
                 idleTimeout: Self.idleTimeout, concurrentHTTP1ConnectionsPerHostSoftLimit: connectionsPerHost))
-        // Report a refused connection immediately, so that the caller can fail over.
+        // Report `ECONNREFUSED` immediately, so that the caller can fail over.
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
         if !traces { configuration.tracing.tracer = nil }

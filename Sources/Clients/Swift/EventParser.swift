@@ -3,7 +3,7 @@ package struct EventParser {
     package struct Event: Hashable, Sendable {
         package var name = ""
         package var data: [UInt8] = []
-        /// The id of the last message that had one.
+        /// The ID of the last message that had one.
         package var id: String?
 
         package init(name: String = "", data: [UInt8] = [], id: String? = nil) {
@@ -20,7 +20,7 @@ package struct EventParser {
     private var event = Event()
     private var id: String?
 
-    /// The events that end within these bytes; `nil` when a line has no end.
+    /// Returns the events that these bytes complete, or `nil` if a line exceeds `maximumLength`.
     package mutating func take(_ bytes: some Sequence<UInt8>) -> [Event]? {
         var events: [Event] = []
         for byte in bytes {

@@ -1,7 +1,7 @@
 internal import AsyncHTTPClient
 internal import NIOCore
 
-/// Server-sent events as they arrive. For one reader; the connection ends with it.
+/// Server-sent events as they arrive. It supports one reader, and the connection closes when it is released.
 package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
     package typealias Failure = Silence
 
@@ -14,7 +14,7 @@ package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
     package func makeAsyncIterator() -> EventStream { self }
 
     /// - Returns: `nil` when the server has ended the stream.
-    /// - Throws: `Silence` when the connection broke, or the data is no stream of this store.
+    /// - Throws: `Silence` if the connection failed, or the data is not one of this store's event streams.
     package mutating func next() async throws(Silence) -> EventParser.Event? {
         do {
             while events.isEmpty {

@@ -3,7 +3,7 @@ public import KVProtocols
 /// When a key expires.
 public struct Expiry: Hashable, Sendable {
     public var version: Version
-    /// The remaining time by the server's clock; `nil` if the key does not expire.
+    /// The remaining time according to the server's clock, or `nil` if the key does not expire.
     public var ttl: Duration?
     /// In milliseconds since 1970; `nil` if the key does not expire.
     public var expiresAt: UInt64?

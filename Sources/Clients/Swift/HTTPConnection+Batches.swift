@@ -2,7 +2,7 @@ internal import FoundationEssentials
 internal import KVDocuments
 internal import KVProtocols
 
-/// The requests for several operations.
+/// Requests that carry several operations.
 extension HTTPConnection {
     func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {
         var items: [BatchItem] = []

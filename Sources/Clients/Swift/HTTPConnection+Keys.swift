@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 internal import KVProtocols
 
-/// The requests for one key.
+/// Single-key requests.
 extension HTTPConnection {
     func get(_ key: String) async throws(StoreError) -> Entry? {
         let place = try Arguments.key(key)

@@ -1,7 +1,7 @@
 internal import KVDocuments
 internal import KVProtocols
 
-/// The requests for all keys with a prefix.
+/// Requests for all keys with a prefix.
 extension HTTPConnection {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
         var query: [(String, String)] = listing.keys.query

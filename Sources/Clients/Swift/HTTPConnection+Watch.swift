@@ -51,7 +51,7 @@ private struct HTTPWatchSource: WatchSource {
 }
 
 extension Change {
-    /// `nil` when the event doesn't have the store's form.
+    /// `nil` if the event is not in the store's format.
     package init?(_ event: EventParser.Event) {
         guard let kind = Kind(rawValue: event.name) else { return nil }
         let document: EntryDocument

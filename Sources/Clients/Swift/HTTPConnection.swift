@@ -1,6 +1,6 @@
 internal import KVProtocols
 
-/// Reaches a cluster over HTTP. This file has the common part of all calls: the choice of servers, and the error when
+/// Connects to a cluster over HTTP. This file holds the code that all calls share: server selection, and the error when
 /// there is no response.
 struct HTTPConnection: StoreConnection {
     let timeout: Duration
@@ -16,10 +16,10 @@ struct HTTPConnection: StoreConnection {
     /// The result has its own combiner, because combined calls share a deadline.
     func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, directory, timeout: timeout) }
 
-    /// Repeats the request until there is an answer, as long as it can't have had an effect.
+    /// Retries the request until it gets a response, as long as it cannot have had an effect.
     /// - Parameters:
     ///   - combined: converts the result of the request's `operation`.
-    ///   - read: converts an answer to the result, or throws its error.
+    ///   - read: converts a response to the result, or throws its error.
     func call<Result>(
         _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
@@ -134,7 +134,7 @@ struct HTTPConnection: StoreConnection {
             let reply = Reply(answer: answer, address: server.address, isWrite: request.isWrite)
             if answer.status >= 400 {
                 let failure = reply.failure()
-                // Only the call can interpret a missing value.
+                // Only the caller can interpret a missing value.
                 guard failure.code == Reply.absent else { throw failure }
             }
             return try read(reply)
@@ -144,7 +144,7 @@ struct HTTPConnection: StoreConnection {
         }
     }
 
-    /// Avoids the address if another server might not have this error.
+    /// Marks the address as failed if another server might not have this error.
     func report(_ error: StoreError, at address: ServerAddress) {
         guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled, error.code != Reply.cutOff
         else { return }
@@ -153,7 +153,7 @@ struct HTTPConnection: StoreConnection {
 }
 
 extension StoreError {
-    /// The error of a call whose request had no answer.
+    /// The error of a call whose request got no response.
     init(_ silence: Silence, from address: ServerAddress, isWrite: Bool) {
         let message = "no response from \(address): \(silence.reason)"
         if silence.isUntrusted {

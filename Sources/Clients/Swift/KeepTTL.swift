@@ -1,7 +1,7 @@
 public import KVProtocols
 
 extension StoreClient {
-    /// As `put`. With `keepTTL`, an existing key keeps its expiry. In all other cases the value never expires.
+    /// Like `put`. With `keepTTL`, an existing key keeps its expiry. In all other cases the value never expires.
     @discardableResult public func put(
         _ key: String, _ value: some Collection<UInt8>, keepTTL: Bool, _ condition: Condition = .always
     ) async throws(StoreError) -> Version {

@@ -1,24 +1,24 @@
 extension StoreClient {
-    /// All keys that begin with `prefix`, in the order of their bytes.
+    /// All keys that begin with `prefix`, in byte order.
     ///
-    /// Each page of up to 1000 keys is requested when it is reached. A page shows chosen values only, but the pages are
-    /// not one snapshot: concurrent changes may be included or not. Keys are never left out silently: when a partition
-    /// does not answer in time, the listing throws `StoreError` of the kind `unavailable`.
+    /// Each page of up to 1000 keys is requested when the iteration reaches it. A page shows only committed values, but
+    /// the pages are not one snapshot: concurrent changes may or may not be included. Keys are never omitted silently.
+    /// If a partition does not respond in time, the listing throws `StoreError` of the kind `unavailable`.
     /// - Parameters:
     ///   - prefix: empty for all keys.
-    ///   - delimiter: groups keys that contain it after the prefix, as folders do: `keys("a/", delimiter: "/")` gives
-    ///     `a/b` and `a/c/`.
+    ///   - delimiter: groups keys that contain it after the prefix, like directories: `keys("a/", delimiter: "/")`
+    ///     returns `a/b` and `a/c/`.
     public func keys(_ prefix: String = "", delimiter: String? = nil) -> Listing<String> {
         keys(prefix, delimiter: delimiter, limit: nil)
     }
 
-    /// The keys of a range, in the order of their bytes. Servers before release 0.5.0 reject `start` and `end`.
+    /// The keys in a range, in byte order. Servers before release 0.5.0 reject `start` and `end`.
     /// - Parameters:
     ///   - prefix: empty for all keys.
-    ///   - delimiter: groups the keys of the range that contain it after the prefix.
-    ///   - start: the first possible key; empty for no bound.
-    ///   - end: the key before which the range ends; empty for no bound.
-    ///   - limit: the maximum number of keys and groups. With a negative one, the listing throws `invalid`.
+    ///   - delimiter: groups the keys in the range that contain it after the prefix.
+    ///   - start: the inclusive lower bound; empty for no bound.
+    ///   - end: the exclusive upper bound; empty for no bound.
+    ///   - limit: the maximum number of keys and groups. If it is negative, the listing throws `invalid`.
     public func keys(
         _ prefix: String = "", delimiter: String? = nil, start: String = "", end: String = "", limit: Int? = nil
     ) -> Listing<String> {
@@ -31,12 +31,12 @@ extension StoreClient {
         }
     }
 
-    /// As `keys`, with values and versions. A page holds up to 4 MiB of values.
+    /// Like `keys`, with values and versions. A page holds up to 4 MiB of values.
     public func entries(_ prefix: String = "") -> Listing<Entry> {
         entries(prefix, limit: nil)
     }
 
-    /// As `keys` for a range, with values and versions.
+    /// Like `keys` for a range, with values and versions.
     public func entries(_ prefix: String = "", start: String = "", end: String = "", limit: Int? = nil) -> Listing<
         Entry
     > {
@@ -66,7 +66,7 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let listing: Listing
-        /// With the limit that remains.
+        /// Its `limit` is the number of elements still to fetch.
         private var request: ListingRequest
         private var page: ArraySlice<Element> = []
         /// `nil` after the last page.
@@ -89,7 +89,7 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
     }
 }
 
-/// The keys with a prefix, within a range. An empty bound is no bound.
+/// The keys with a prefix, within a range. An empty bound means unbounded.
 package struct KeySelection: Sendable {
     package let prefix: String
     package var start: String = ""

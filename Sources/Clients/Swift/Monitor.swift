@@ -1,7 +1,7 @@
 internal import KVSystem
 internal import Synchronization
 
-/// State behind a lock, on whose conditions tasks can wait.
+/// Lock-protected state. Tasks can wait until it meets a condition.
 final class Monitor<State: Sendable>: Sendable {
     typealias Condition = @Sendable (State) -> Bool
 

@@ -12,7 +12,7 @@ package struct CountDocument: Decodable, Sendable {
     package init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         count = try fields.decode(UInt32.self, forKey: .count)
-        // Required, so that another service's JSON is not taken for a result.
+        // Required, so that another service's JSON is not mistaken for a result.
         nextCursor = try fields.decode(String?.self, forKey: .nextCursor)
     }
 }
@@ -21,13 +21,13 @@ extension StoreClient {
     /// The number of keys that begin with `prefix`. Concurrent changes may or may not be counted.
     ///
     /// Cost: the servers scan the keys. The timeout applies to each request, not to the whole call.
-    /// - Throws: the errors of `get`; `unavailable` if any partition is.
+    /// - Throws: the errors of `get`; `unavailable` if any partition is unavailable.
     public func count(prefix: String = "") async throws(StoreError) -> Int {
         try await count(prefix: prefix, start: "")
     }
 
-    /// The same for the keys from `start` up to, but not including, `end`. An empty bound is no bound. Servers before
-    /// release 0.5.0 reject the others.
+    /// The same for the keys from `start` up to, but not including, `end`. An empty bound means unbounded. Servers
+    /// before release 0.5.0 reject non-empty bounds.
     public func count(prefix: String = "", start: String = "", end: String = "") async throws(StoreError) -> Int {
         var total = 0
         try await connection.scan(KeySelection(prefix: prefix, start: start, end: end), deletes: false, total: &total)

@@ -2,7 +2,7 @@ internal import FoundationEssentials
 package import KVDocuments
 
 extension ProblemDocument {
-    /// `nil` when the bytes are no problem document.
+    /// `nil` if the bytes are not a problem document.
     package init?(_ body: [UInt8]) {
         do {
             self = try JSONDecoder().decode(ProblemDocument.self, from: Data(body))

@@ -2,21 +2,22 @@ internal import FoundationEssentials
 internal import KVDocuments
 internal import KVProtocols
 
-/// An answer to a request to the store. It is trusted only if it has the shape that the store gives it, because
-/// proxies, login pages and other services answer, too.
+/// A response to a request to the store. It is trusted only if it has the store's format, because proxies, login pages
+/// and other services can respond too.
 struct Reply {
     static let rawType = "application/octet-stream"
     static let jsonType = "application/json"
-    /// The maximum length of a server's message that is passed on, in characters.
+    /// The number of characters of a server's message that are kept in the error.
     private static let longestDetail = 1_000
 
     let answer: ServerAnswer
     let address: ServerAddress
     let isWrite: Bool
 
-    /// - Throws: `StoreError` of the kind `notThisStore` for a different answer, or one that was changed in transit.
+    /// - Throws: `StoreError` of the kind `notThisStore` for any other response, or for one that was altered in
+    ///   transit.
     func expect(_ status: Int, type: String? = nil) throws(StoreError) {
-        // A body without a length ends with the connection, so it may be truncated.
+        // A body without a length ends when the connection closes, so it may be truncated.
         let isWhole =
             status == 204 || !answer.header("content-length").isEmpty || !answer.header("transfer-encoding").isEmpty
         guard answer.status == status, answer.header("content-encoding").isEmpty, isWhole,
@@ -24,7 +25,7 @@ struct Reply {
         else { throw isForeign() }
     }
 
-    /// The JSON of a success.
+    /// Decodes the JSON of a successful response.
     func document<Document: Decodable>(_ type: Document.Type) throws(StoreError) -> Document {
         try expect(200, type: Reply.jsonType)
         return try decode(type)
@@ -56,7 +57,7 @@ struct Reply {
         return time
     }
 
-    /// The result of `read` for a success; `nil` when the key has no value.
+    /// The result of `read` for a successful response, or `nil` if the key has no value.
     func unlessAbsent<Result>(_ read: () throws(StoreError) -> Result) throws(StoreError) -> Result? {
         guard answer.status >= 400 else { return try read() }
         let error = failure()
@@ -69,7 +70,7 @@ struct Reply {
 
     // MARK: Failures
 
-    /// The error for an answer of status 400 or more.
+    /// The error for a response with status 400 or higher.
     func failure() -> StoreError {
         guard mediaType == "application/problem+json" else { return isForeign() }
         do {
@@ -82,7 +83,7 @@ struct Reply {
         }
     }
 
-    /// The error for a problem document of the store; `nil` for one of another service.
+    /// The error for one of the store's problem documents, or `nil` for another service's.
     static func failure(_ problem: ProblemDocument, isWrite: Bool, version: Version?) -> StoreError? {
         guard let code = problem.code, problem.type == "urn:kv:problem:\(code)", let status = problem.status else {
             return nil
@@ -93,10 +94,10 @@ struct Reply {
             status: status, code: code, outcome: problem.outcome, message, isWrite: isWrite, version: version)
     }
 
-    /// The code for operations that were not done because the answer to the batch was full.
+    /// The code for operations that were not run because the batch response reached its size limit.
     static let cutOff = "batch_answer_full"
 
-    /// The answer was written or changed by another service. A write may have reached the store before that.
+    /// The error for a response that another service wrote or altered. A write may still have reached the store.
     func isForeign() -> StoreError {
         let message =
             """

@@ -1,17 +1,17 @@
 internal import FoundationEssentials
 internal import KVProtocols
 
-/// A call's request to the store, independent of the server that gets it.
+/// A call's request to the store, independent of the server that receives it.
 struct Request: Sendable {
     var method: Transport.Method
     var path: String
     var query: [(String, String)]
-    /// The key that decides which node is asked.
+    /// The key that determines which node receives the request.
     var key: Key?
     var headers: [(String, String)]
     var body: [UInt8]?
     var isWrite: Bool
-    /// Whether the request tells the server its timeout.
+    /// Whether the request sends its timeout to the server.
     var isTimed: Bool
     /// The same call as an operation of a batch, if it can share a request with other calls.
     var operation: BatchOperation?

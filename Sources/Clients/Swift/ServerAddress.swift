@@ -1,9 +1,9 @@
 internal import FoundationEssentials
 import Glibc
 
-/// The address of a server, as people type or paste it.
+/// The address of a server, parsed from the forms that users type or paste.
 package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
-    /// `http://host:port`, without a slash at the end.
+    /// `http://host:port`, without a trailing slash.
     package let url: String
     package let isEncrypted: Bool
     /// `nil` if the host is an IP address.
@@ -11,9 +11,10 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { url }
 
-    /// Parses `host:port`, `http://host:port/` and `https://...`, also in quotes and surrounded by spaces, as in files.
-    /// - Parameter isEncrypted: applies where the text has no scheme.
-    /// - Throws: `StoreError` of the kind `invalid` that names the part that is no address.
+    /// Parses `host:port`, `http://host:port/` and `https://...`. Surrounding quotes and spaces, as found in files, are
+    /// ignored.
+    /// - Parameter isEncrypted: applies if the text has no scheme.
+    /// - Throws: `StoreError` of the kind `invalid`, which quotes the text that is not a valid address.
     package init(_ text: String, isEncrypted: Bool = false) throws(StoreError) {
         var text = text[...].trimmingWhitespace()
         for quote in ["\"", "'"] where text.count > 1 && text.hasPrefix(quote) && text.hasSuffix(quote) {

@@ -1,6 +1,6 @@
 package import NIOHTTP1
 
-/// The answer of a server that may not be part of the store.
+/// A response from a server, which might not be part of the store.
 package struct ServerAnswer: Sendable {
     package var status: Int
     package var body: [UInt8]
@@ -10,8 +10,8 @@ package struct ServerAnswer: Sendable {
         (self.status, self.body, self.headers) = (status, body, headers)
     }
 
-    /// Whether a node has answered for a key. Some servers answer every path with a web page, and a key's value may be
-    /// anything, so only the header can tell.
+    /// Whether this is a node's response to a key request. Some servers return a web page for every path, and a key's
+    /// value may be anything, so only the header is reliable.
     package var isOfNode: Bool { !header("kv-served-by").isEmpty }
 
     /// The field's first value; empty when there is none.

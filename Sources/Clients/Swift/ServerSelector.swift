@@ -3,7 +3,7 @@ internal import KVProtocols
 /// Decides which server gets a request and which addresses are probed. The Python client has the same rules.
 ///
 /// A write to a hung server has an unknown outcome and cannot be retried. Requests therefore go only to addresses that
-/// have responded, and probes find out about the others.
+/// have responded, and the remaining addresses are probed.
 struct ServerSelector: Sendable {
     typealias Instant = ContinuousClock.Instant
 
@@ -28,7 +28,7 @@ struct ServerSelector: Sendable {
     }
 
     private struct Health {
-        /// Since the last failure.
+        /// When the address last responded. A failure clears it.
         var respondedAt: Instant?
         var failure: (error: StoreError, at: Instant)?
         var backoff = Duration.zero
@@ -134,7 +134,7 @@ struct ServerSelector: Sendable {
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], let time = state.respondedAt else { return false }
         if topology.all.count == 1 { return true }
-        // An unanswered probe outweighs earlier responses.
+        // A probe that is still waiting for its response outweighs earlier responses.
         if let since = state.probingSince, time < since { return false }
         return !search.isCautious || time >= search.began - (search.isRetry ? .zero : Self.recently)
     }

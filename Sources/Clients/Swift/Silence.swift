@@ -5,23 +5,23 @@ internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL
 
-/// Why a server gave no complete answer to a request.
+/// Why a request got no complete response from a server.
 package struct Silence: Error, Hashable {
-    /// The reason as a clause for people.
+    /// The reason, as a human-readable clause.
     package var reason: String
-    /// Whether nothing of the request can have reached the store.
+    /// Whether it is certain that no part of the request reached the store.
     package var isUnsent = false
     /// Whether another attempt may succeed.
     package var isTransient = true
     /// Whether the server's certificate is missing or not trusted.
     package var isUntrusted = false
-    /// Whether the time for an answer has passed.
+    /// Whether the request timed out waiting for the response.
     package var isLate = false
     package var isCancelled = false
-    /// Whether the server closed the connection without an answer, as some do when they expect encryption.
+    /// Whether the server closed the connection without a response, as some servers do when they expect TLS.
     package var isHungUp = false
 
-    /// - Parameter error: an error of the HTTP client, or one that it passes on.
+    /// - Parameter error: an error that the HTTP client raised or propagated.
     package init(_ error: any Error) {
         switch error {
         case let error as HTTPClientError:
@@ -93,6 +93,6 @@ package struct Silence: Error, Hashable {
         String(cString: strerror(error.errnoCode)).lowercased()
     }
 
-    /// These errors are permanent: another attempt has the same address.
+    /// These errors are permanent, because a retry would use the same address.
     private static let wrongAddress: [HTTPClientError] = [.invalidURL, .emptyHost, .emptyScheme]
 }

@@ -1,41 +1,42 @@
 public import KVProtocols
 
-/// A cluster's keys and their values.
+/// A client for a cluster's keys and values.
 ///
 ///     let store = try StoreClient("127.0.0.1:8001", "127.0.0.1:8002")
 ///     try await store.put("greeting", "hello")
 ///     let greeting = try await store.get("greeting", as: String.self)
 ///
-/// A program that runs its own node gets a client from `StoreNode.store` instead, which does not use HTTP.
+/// An application that runs its own node gets a client from `StoreNode.store` instead, which does not use HTTP.
 ///
-/// Every call is linearizable: it sees all writes acknowledged before it began. It goes to the node that leads the key,
-/// which the client learns from the controller's map and from answers. Calls that certainly had no effect are retried
-/// until `timeout`; a write that may have taken effect is never repeated, and throws `StoreError` of the kind
+/// Every call is linearizable: it sees all writes acknowledged before it began. It goes to the key's leader, which the
+/// client learns from the controller's map and from responses. Calls that certainly had no effect are retried until
+/// `timeout`. A write that may have taken effect is never retried, and throws `StoreError` of the kind
 /// `outcomeUnknown`.
 ///
-/// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each keeps its own outcome.
-/// A lone call is sent at once, and none waits more than 10 ms for others. A client's first burst also waits for one
-/// round trip, which checks that the server supports this.
+/// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each keeps its own outcome. A
+/// lone call is sent immediately, and no call waits more than 10 ms for others. A client's first burst also waits for
+/// one round trip, which checks that the server supports this.
 ///
-/// Copies share connections, and any task may use them. Idle connections are closed with the last copy. A cancelled
-/// task gets an error with the code `cancelled`; a write in progress has an unknown outcome then.
+/// Copies of a client share connections, and any task may use them. Idle connections are closed when the last copy is
+/// released. A cancelled task gets an error with the code `cancelled`, and a write in progress then has an unknown
+/// outcome.
 public struct StoreClient: Sendable {
-    /// The timeout of one call, retries included. In a listing it applies to each page, in a batch to each 1000
-    /// operations.
+    /// The timeout of one call, including retries. In a listing it applies to each page, and in a batch to each group
+    /// of 1000 operations.
     public let timeout: Duration
 
     let connection: any StoreConnection
     private(set) var turns = UpdateTurns()
 
-    /// Creates a client without connecting. The first call asks all addresses for the cluster map.
+    /// Creates a client without connecting. The first call requests the cluster map from all addresses.
     /// - Parameters:
-    ///   - addresses: of the controller or of nodes: `host:port`, `http://...` or `https://...`. One is enough to
-    ///     begin; more keep the client working when that one is down. Without a scheme they are encrypted when `access`
-    ///     has a token or an authority.
-    ///   - access: the credentials for an encrypted cluster.
-    ///   - timeout: above 0, up to a day.
-    /// - Throws: `StoreError` of the kind `invalid` for a malformed address, no address, a timeout out of bounds, and a
-    ///   token that would be sent over a network unencrypted.
+    ///   - addresses: the addresses of the controller or of nodes: `host:port`, `http://...` or `https://...`. One is
+    ///     enough to start; more keep the client working when that one is down. Addresses without a scheme use TLS if
+    ///     `access` has a token or a CA.
+    ///   - access: the credentials for a cluster that uses TLS.
+    ///   - timeout: greater than 0, and at most a day.
+    /// - Throws: `StoreError` of the kind `invalid` for a malformed address, no address, a timeout that is out of
+    ///   range, or a token that would be sent over a network without TLS.
     public init(
         _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10)
     ) throws(StoreError) {
@@ -67,7 +68,7 @@ public struct StoreClient: Sendable {
         try self.init(addresses, access: access, timeout: timeout)
     }
 
-    /// Creates a client that shares its connections with others.
+    /// Creates a client that shares its connections with other clients.
     package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
     {
         self.init(HTTPConnection(transport, Directory(addresses, discoversNodes: discoversNodes), timeout: timeout))
@@ -75,8 +76,8 @@ public struct StoreClient: Sendable {
 
     package init(_ connection: some StoreConnection) { (self.connection, timeout) = (connection, connection.timeout) }
 
-    /// A client with another timeout that shares this one's connections.
-    /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is above 0 and at most a day.
+    /// A client with a different timeout that shares this one's connections.
+    /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is greater than 0 and at most a day.
     public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
         try Arguments.check(timeout: timeout)
         var client = StoreClient(connection.with(timeout: timeout))
@@ -84,9 +85,9 @@ public struct StoreClient: Sendable {
         return client
     }
 
-    /// The key's value and version; `nil` when it has no value.
+    /// The key's value and version, or `nil` if it has no value.
     ///
-    /// Cost: a round trip to the node that leads the key, which asks a majority whether it still does.
+    /// Cost: a round trip to the key's leader, which confirms its leadership with a majority of the replicas.
     /// - Throws: `StoreError` of the kinds `unavailable`, `invalid`, `refused` or `notThisStore`.
     public func get(_ key: String) async throws(StoreError) -> Entry? {
         try await connection.get(key)
@@ -97,41 +98,43 @@ public struct StoreClient: Sendable {
         case always
         /// Only if the key has no value.
         case ifAbsent
-        /// Only if this is the key's version, as a read or a write returned it.
+        /// Only if this is the key's current version, as returned by a read or a write.
         case ifVersion(Version)
     }
 
-    /// Writes a value and returns its version. The value is then on the disks of a write quorum.
+    /// Writes a value and returns its version. On return, the value is on the disks of a write quorum.
     ///
-    /// Cost: a round trip to the node that leads the key, one between nodes, and a sync of their disks.
+    /// Cost: a round trip to the key's leader, one between nodes, and a sync of their disks.
     /// - Parameters:
     ///   - key: 1 to 480 bytes of UTF-8, none of them 0.
     ///   - value: up to 1 MiB unless the cluster is configured otherwise, and 64 MiB at most.
-    ///   - ttl: the time to live, above 0, up to a hundred years. `nil`: the value doesn't expire.
+    ///   - ttl: the time to live, greater than 0 and at most 100 years. With `nil`, the value does not expire.
     ///   - condition: makes the write a compare-and-swap.
-    /// - Throws: `StoreError` of the kind `conflict` when the condition does not hold, `notApplied` when the store
-    ///   could not take the write in time, `outcomeUnknown` when it may have been written, `invalid`, also when the
-    ///   value is too large, `refused` or `notThisStore`.
+    /// - Throws: `StoreError` of the kind `conflict` if the condition does not hold, `notApplied` if the store could
+    ///   not accept the write in time, `outcomeUnknown` if it may have been written, `invalid` (also if the value is
+    ///   too large), `refused` or `notThisStore`.
     @discardableResult public func put(
         _ key: String, _ value: some Collection<UInt8>, ttl: Duration? = nil, _ condition: Condition = .always
     ) async throws(StoreError) -> Version {
         try await connection.put(key, Array(value), ttl.map { .ttl($0) } ?? .unlimited, condition)
     }
 
-    /// As `put`, with an expiry time instead of a TTL.
+    /// Like `put`, with an expiry time instead of a TTL.
     /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
     package func put(_ key: Key, _ value: [UInt8], expiresAt: UInt64, _ condition: Condition) async throws(StoreError) {
         _ = try await connection.put(key.description, value, expiresAt == 0 ? .unlimited : .until(expiresAt), condition)
     }
 
-    /// Deletes a key, which need not have a value. Cost and errors are those of `put`.
+    /// Deletes a key, which need not exist. Cost and errors are those of `put`.
     public func delete(_ key: String, ifVersion version: Version? = nil) async throws(StoreError) {
         try await connection.delete(key, version.map { .ifVersion($0) } ?? .always)
     }
 
-    /// Adds to an integer and returns the sum. A key without a value counts as 0; the number is stored as decimal text.
+    /// Adds to an integer and returns the new value. A key without a value counts as 0. The number is stored as decimal
+    /// text.
     ///
-    /// Cost and errors are those of `put`; `invalid` also when the value is no number, or the sum does not fit 64 bits.
+    /// Cost and errors are those of `put`. It also throws `invalid` if the value is not a number, or the sum does not
+    /// fit in 64 bits.
     @discardableResult public func increment(_ key: String, by amount: Int64 = 1) async throws(StoreError) -> Int64 {
         try await increment(key, by: amount, ttl: nil)
     }
@@ -141,7 +144,7 @@ public struct StoreClient: Sendable {
     /// - Parameters:
     ///   - key: the counter's key.
     ///   - amount: the number to add, which may be negative.
-    ///   - ttl: the time to live, above 0, up to a hundred years. `nil`: a new value does not expire.
+    ///   - ttl: the time to live, greater than 0 and at most 100 years. With `nil`, a new value does not expire.
     /// - Throws: also `notApplied` with the code `upgrade_unfinished` while the cluster does not support `ttl` yet.
     @discardableResult public func increment(
         _ key: String, by amount: Int64 = 1, ttl: Duration?
@@ -152,8 +155,8 @@ public struct StoreClient: Sendable {
 
 /// A key with its value.
 public struct Entry: Hashable, Sendable {
-    /// Keys that are equal as Swift strings can differ in their bytes, for instance where an accent is a character of
-    /// its own: compare `key.utf8` where that can happen.
+    /// Keys that are equal as Swift strings can differ in their bytes, such as with precomposed and combining accents.
+    /// Compare `key.utf8` if that can happen.
     public var key: String
     public var value: [UInt8]
     public var version: Version

@@ -5,7 +5,7 @@ package import KVProtocols
 /// `StoreClient` documents the calls. Each one checks its arguments, and retries while it can have had no effect.
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
-    /// `nil` unless the connection ends with a node in this process.
+    /// `nil` unless the connection's lifetime is tied to a node in this process.
     var holders: Holders? { get }
 
     /// The same connection with another timeout.
@@ -30,7 +30,7 @@ package protocol StoreConnection: Sendable {
         _ steps: [SessionStep], ttl: Duration, within limit: Duration
     ) async throws(StoreError) -> [SessionStep.Result]
 
-    /// - Parameter cursor: that of the previous page; empty for the first.
+    /// - Parameter cursor: the previous page's cursor; empty for the first page.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
     /// Counts or deletes keys. `total` shows the progress even after an error.
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)

@@ -3,32 +3,33 @@ public import KVProtocols
 
 /// Why a call failed.
 public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The kind of error, by what a caller can do about it. Later releases may add kinds: a `switch` needs a `default`.
+    /// Classifies errors by how a caller can react. Later releases may add kinds, so a `switch` needs a `default`.
     public struct Kind: Hashable, Sendable, CustomStringConvertible {
         public let description: String
 
-        /// The condition of a write does not hold. Nothing was written; `version` is the key's.
+        /// The condition of a write does not hold. Nothing was written, and `version` is the key's current version.
         public static let conflict = Kind(description: "conflict")
-        /// The write did not happen and won't, because the store could not take it in time. It may be retried later.
+        /// The write was not applied and never will be, because the store could not accept it in time. It may be
+        /// retried later.
         public static let notApplied = Kind(description: "not applied")
         /// The write may take effect now, later or never. Read the key before you decide what to do.
         public static let outcomeUnknown = Kind(description: "outcome unknown")
-        /// A read had no answer in time. It may be retried later.
+        /// A read got no response in time. It may be retried later.
         public static let unavailable = Kind(description: "unavailable")
-        /// The cluster does not allow the request: the token is missing, unknown or not for these keys, the address
-        /// should be `https://`, or its host name is none of the cluster's. Nothing was done.
+        /// The cluster does not allow the request: the token is missing, unknown or not valid for these keys, the
+        /// address should be `https://`, or the cluster does not accept its host name. The request had no effect.
         public static let refused = Kind(description: "refused")
-        /// The answer is not from this store, but perhaps from a proxy, a login page or another service. See
+        /// The response is not from this store. It may be from a proxy, a login page or another service. See
         /// `mayHaveHappened`.
         public static let notThisStore = Kind(description: "not this store")
-        /// The request is invalid for any store: a key, a value or a parameter is malformed. Nothing was done.
+        /// The request is invalid for any store: a key, a value or a parameter is malformed. It had no effect.
         public static let invalid = Kind(description: "invalid")
     }
 
     public var kind: Kind
-    /// What went wrong, as a sentence.
+    /// A human-readable description of the failure.
     public var message: String
-    /// The store's stable error code, as listed in docs/reference/http.md; empty when the store gave none.
+    /// The store's stable error code, as listed in docs/reference/http.md. Empty if the store returned none, and
     /// `cancelled` for a cancelled task.
     public var code: String
     /// Whether a write may still take effect. If not, nothing was and nothing will be written.
@@ -48,7 +49,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         self.version = version
     }
 
-    /// Whether the same request may succeed in a moment, and had no effect.
+    /// Whether the request had no effect, and may succeed if it is retried soon.
     var isPassing: Bool { (kind == .notApplied || kind == .unavailable) && !isCancelled }
 
     /// Whether there is no result because the task was cancelled.
@@ -65,7 +66,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The error for a failure that a node reports.
     /// - Parameters:
     ///   - status: the failure's HTTP status.
-    ///   - outcome: that of a write, if the node states it.
+    ///   - outcome: the outcome of a write, if the node reports it.
     package init(status: Int, code: String, outcome: String?, _ message: String, isWrite: Bool, version: Version?) {
         let isUnknown = outcome == "unknown" || status >= 500 && outcome != "not_applied"
         let kind: Kind =

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// One request for several calls. It is sent once, and gives each call its result as soon as that arrives.
 final class StreamedBatch: Sendable {
-    /// What the response says about further batches to this server.
+    /// Whether the response shows that further batches to this server are worthwhile.
     enum Verdict {
         case worked
         /// It failed, or had values so large that separate requests are cheaper.
@@ -25,7 +25,7 @@ final class StreamedBatch: Sendable {
 
     init(_ calls: [CombinedCall], to address: ServerAddress) { (self.calls, self.address) = (calls, address) }
 
-    /// Every call has had its delivery when this returns.
+    /// When this returns, every call has received its `Delivery`.
     func send(over transport: Transport, headers: [(String, String)]) async -> Verdict {
         let now: ContinuousClock.Instant = .now
         let limit: Duration = calls.map { $0.deadlines.server - now }.min() ?? Self.probeTimeout
@@ -91,7 +91,7 @@ final class StreamedBatch: Sendable {
         guard calls.indices.contains(streamed.index), let result = streamed.result(of: calls[streamed.index].operation)
         else { return false }
         let isCutOff: Bool = result.error?.code == Reply.cutOff && !calls[streamed.index].isWrite
-        // Only a leader decides an operation, but any node can reject it.
+        // Only a leader executes an operation, but any node can reject it.
         let leader: String? = streamed.leader ?? (result.error == nil ? server : nil)
         calls[streamed.index].deliver(isCutOff ? .alone(nil) : .result(result, leader: leader))
         return true

@@ -2,8 +2,8 @@ internal import KVDocuments
 internal import KVJSON
 internal import KVProtocols
 
-/// One result in the response to a streamed batch. It is scanned by hand, because `JSONDecoder` would cost more than
-/// combining calls saves.
+/// One result in the response to a streamed batch. It is parsed with `JSONScanner`, because `JSONDecoder` would cost
+/// more than combining calls saves.
 struct StreamedResult {
     private(set) var index: Int = -1
     private(set) var leader: String?

@@ -6,7 +6,7 @@ struct Topology: Sendable {
     /// The addresses from the application. They define which cluster is meant.
     let given: [ServerAddress]
     let discoversNodes: Bool
-    /// Every address once, those of nodes first.
+    /// All addresses without duplicates, node addresses first.
     private(set) var all: [ServerAddress]
     /// Each node's addresses in order of preference.
     private(set) var nodes: [String: [ServerAddress]] = [:]

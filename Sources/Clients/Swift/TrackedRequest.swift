@@ -20,7 +20,7 @@ extension HTTPClient {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
-        // The request's head is written on the same loop, so it cannot leave between the check and the withdrawal.
+        // The request's head is written on the same loop, so it cannot be sent between the check and the withdrawal.
         let withdrawal: Scheduled<Void>? = lastStart.map { time in
             task.eventLoop.scheduleTask(deadline: time) {
                 if !tracker.isSent.load(ordering: .acquiring) { task.fail(reason: HTTPClientError.connectTimeout) }

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// What a transaction expects of a key.
+/// A condition on a key that a transaction checks.
 public struct Comparison: Hashable, Sendable {
     package enum Expectation: Hashable, Sendable {
         case exists
@@ -18,7 +18,7 @@ public struct Comparison: Hashable, Sendable {
     /// The key has no value.
     public static func absent(_ key: String) -> Comparison { Comparison(key: key, expectation: .absent) }
 
-    /// This is the key's version, as a read or a write returned it.
+    /// This is the key's current version, as returned by a read or a write.
     public static func version(_ key: String, _ version: Version) -> Comparison {
         Comparison(key: key, expectation: .version(version))
     }
@@ -29,7 +29,7 @@ public struct Comparison: Hashable, Sendable {
     }
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 public struct TransactionResult: Hashable, Sendable {
     /// Whether every comparison held, so that the operations of `then` ran.
     public var isCommitted: Bool
@@ -42,15 +42,15 @@ public struct TransactionResult: Hashable, Sendable {
 }
 
 extension StoreClient {
-    /// Runs the operations of `then` if every comparison holds, and those of `otherwise` if not. They take effect at
-    /// one moment: nobody sees some of them without the others. Reads show the values of before.
+    /// Runs the operations of `then` if every comparison holds, and those of `otherwise` if not. They take effect
+    /// atomically: no reader sees only some of them. Reads return the values from before the transaction.
     ///
-    /// Unless the cluster has one partition, all keys have the same slot, which is that of the text in the first pair
-    /// of braces: `{cart8}state` and `{cart8}items` can be used together. Each list has up to 128 items and names a key
-    /// once; the values have up to 1 MiB together.
+    /// Unless the cluster has one partition, all keys must hash to the same slot, which the text in the first pair of
+    /// braces determines: `{cart8}state` and `{cart8}items` can be used together. Each list may have up to 128 items
+    /// and name each key once. The values may total up to 1 MiB.
     ///
-    /// Cost: that of a `put`, and about twice its work for the nodes. Without writes, that of a `get`.
-    /// - Throws: `StoreError` of the kinds that `put` throws. A comparison that does not hold is no error.
+    /// Cost: that of a `put`, with about twice as much work for the nodes. Without writes, that of a `get`.
+    /// - Throws: `StoreError` of the kinds that `put` throws. A comparison that does not hold is not an error.
     @discardableResult public func transaction(
         if comparisons: [Comparison] = [], then: [BatchOperation] = [], else otherwise: [BatchOperation] = []
     ) async throws(StoreError) -> TransactionResult {

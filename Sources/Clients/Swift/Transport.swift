@@ -5,13 +5,13 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
 
-/// Connections to any server of a cluster, with the credentials that it demands. Each request is sent once. The
-/// connections close with the last user.
+/// Connections to any server of a cluster, with the credentials that it requires. Each request is sent once. The
+/// connections close when the last reference is released.
 package final class Transport: Sendable {
-    /// The longest value that a cluster may allow, as base64 in JSON, with its frame.
+    /// Fits the largest value that a cluster can allow, as base64, with the surrounding JSON.
     package static let maximumAnswerLength = 100 << 20
-    /// The longest wait of a request for a connection. A running server accepts one immediately, even far away, so
-    /// another server is then the better choice.
+    /// The longest time that a request waits for a connection. A running server accepts one immediately, even if it is
+    /// far away, so after this time another server is the better choice.
     private static let connecting: Duration = .seconds(2)
 
     package let access: Access
@@ -30,12 +30,12 @@ package final class Transport: Sendable {
         case delete = "DELETE"
     }
 
-    /// Sends one request and waits for the whole answer, whatever its status.
+    /// Sends one request and waits for the whole response, whatever its status.
     /// - Parameters:
-    ///   - target: path and query, with everything escaped.
+    ///   - target: the path and query, already escaped.
     ///   - limit: the timeout for the whole exchange.
-    ///   - onLines: called whenever a line of the body is complete. It may remove what it has read from the body.
-    /// - Throws: `Silence` when there was no complete answer.
+    ///   - onLines: called whenever a line of the body is complete. It may remove the bytes it has read from the body.
+    /// - Throws: `Silence` if there was no complete response.
     package func send(
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
         body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
@@ -50,15 +50,15 @@ package final class Transport: Sendable {
             } catch {
                 throw Silence(error)
             }
-            // It gives up connecting before its deadline, so that a write is known to be unsent.
+            // Stop waiting for a connection before the deadline, so that a write is known to be unsent.
             let lastStart: NIODeadline = min(.now() + TimeAmount(Self.connecting), deadline - TimeAmount(limit / 4))
             return try await pools.client(for: address)
                 .sendOnce(request, startingBy: lastStart, until: deadline, onLines: onLines)
         }
     }
 
-    /// Repeats a request whose handshake has failed, if the CA file has changed since. Nothing was sent then.
-    /// - Parameter request: gets the TLS settings; `nil` for those of the pools.
+    /// Retries a request whose handshake failed, if the CA file has changed since. Such a request was never sent.
+    /// - Parameter request: receives the TLS settings, or `nil` to use those of the pools.
     private func verifying<Value>(
         _ request: (TLSConfiguration?) async throws(Silence) -> Value
     ) async throws(Silence) -> Value {
@@ -79,13 +79,14 @@ package final class Transport: Sendable {
         clusterID.map { [("kv-cluster-id", $0)] } ?? []
     }
 
-    /// Begins to read server-sent events.
+    /// Opens a stream of server-sent events.
     /// - Parameters:
-    ///   - id: that of the last event that was read, from which the server continues.
-    ///   - heartbeatSeconds: as requested in `target`; 1 by default. Silence for twice that plus 8 s ends the stream.
+    ///   - id: the ID of the last event that was read, after which the server resumes.
+    ///   - heartbeatSeconds: as requested in `target`; 1 by default. The stream ends after twice that plus 8 s without
+    ///     data.
     ///   - progress: whether a watch's heartbeats should report that it is behind.
-    ///   - limit: the timeout for the beginning.
-    /// - Returns: the events, or the server's answer in their place.
+    ///   - limit: the timeout for opening the stream.
+    /// - Returns: the events, or the response that the server sent instead.
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
         heartbeatSeconds: Int? = nil, progress: Bool = false, within limit: Duration

@@ -5,18 +5,18 @@ extension StoreClient {
     ///
     ///     try await store.update("cart/7", as: Cart.self) { $0?.adding(item) ?? Cart(item) }
     ///
-    /// It reads the key and writes it with compare-and-swap. If another client wrote first, it starts again, so
-    /// `change` may run several times and should have no side effects. At most one of its results is written.
+    /// It reads the key and writes it with compare-and-swap. If another client wrote first, it retries, so `change` may
+    /// run several times and should have no side effects. At most one of its results is written.
     ///
-    /// Cost: a `get` and a `put` for each attempt. No attempt starts after the client's timeout. One client's
-    /// updates of a key run one after another.
+    /// Cost: a `get` and a `put` for each attempt. No attempt starts after the client's timeout. One client's updates
+    /// of a key run one at a time.
     /// - Parameters:
     ///   - key: the key to change.
     ///   - type: the value's type, stored as by `put(_:value:ttl:_:)`.
     ///   - ttl: the new time to live. With `nil`, an existing key keeps its expiry, and a new key has none.
     ///   - change: receives the current value, or `nil` if there is none. Returning `nil` deletes the key.
     /// - Throws: the errors of `change`, `get` and `put`. After `outcomeUnknown` the write may have happened, so it is
-    ///   never repeated. `conflict` means that other writers kept the key busy until the timeout, and nothing was
+    ///   never retried. `conflict` means that other writers kept the key busy until the timeout, and nothing was
     ///   written.
     @discardableResult public nonisolated(nonsending) func update<Value: Codable>(
         _ key: String, as type: Value.Type = Value.self, ttl: Duration? = nil, _ change: (Value?) throws -> Value?

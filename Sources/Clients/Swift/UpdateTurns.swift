@@ -1,10 +1,10 @@
 internal import KVSystem
 internal import Synchronization
 
-/// Lets one client's updates of a key run one after another, so that they compete only with other clients.
+/// Serializes one client's updates of a key, so that they compete only with other clients.
 ///
-/// It only saves work: compare-and-swap keeps updates correct. An update that gives up therefore lets the next one
-/// start early. It holds one entry for each key that is being updated.
+/// This is only an optimization: compare-and-swap keeps updates correct. An update that gives up therefore lets the
+/// next one start early. It holds one entry for each key that is being updated.
 final class UpdateTurns: Sendable {
     final class Turn: Sendable {
         fileprivate let ended: AsyncStream<Never>

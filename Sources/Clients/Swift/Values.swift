@@ -36,7 +36,7 @@ extension Entry {
 }
 
 extension Change {
-    /// As `Entry.decoded(as:)`; `nil` if the change has no value.
+    /// Like `Entry.decoded(as:)`; `nil` if the change has no value.
     public func decoded<Value: Decodable>(as type: Value.Type) throws(StoreError) -> Value? {
         guard let value else { return nil }
         return try ValueCoding.decode(value, key: key) as Value
@@ -63,7 +63,8 @@ extension Comparison {
     public static func value(_ key: String, _ text: String) -> Comparison { value(key, text.utf8) }
 }
 
-/// The stored form of Swift values. Errors name the place of a mismatch, but never quote the value.
+/// Converts Swift values to and from their stored form. Errors give the location of a mismatch, but never quote the
+/// value.
 enum ValueCoding {
     /// Types are compared before any cast, because a cast would also accept an empty array of another type.
     static func encode<Value: Encodable>(_ value: Value, key: String) throws(StoreError) -> [UInt8] {

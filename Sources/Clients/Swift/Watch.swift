@@ -24,7 +24,7 @@ public struct Change: Hashable, Sendable {
     public var version: Version
     /// In milliseconds since 1970; `nil` when the value doesn't expire.
     public var expiresAt: UInt64?
-    /// The same for all changes of one transaction, which come one after the other; `nil` for any other change.
+    /// The same for all changes of one transaction, which arrive consecutively. `nil` for any other change.
     public var transaction: String?
     /// Whether this is the last change of its transaction that the watch delivers, or is not part of a transaction.
     /// Older servers do not mark the end of a transaction.
@@ -40,18 +40,18 @@ public struct Change: Hashable, Sendable {
 }
 
 extension StoreClient {
-    /// Streams every change of keys that begin with `prefix`, from the first reset or an earlier watch's position.
+    /// Streams every change to keys that begin with `prefix`, from the first reset or an earlier watch's position.
     ///
     /// The watch connects when iteration begins. Wait for the reset before making a write that it must report.
     ///
     ///     for try await event in store.watch("jobs/") { ... }
     ///
-    /// Cost: a connection of its own, over which something is sent every second.
+    /// Cost: a dedicated connection, which carries a message every second.
     /// - Parameters:
     ///   - prefix: empty for all keys.
-    ///   - position: that of an earlier watch, of any client of the cluster. Without one, or when it is too old, a
-    ///     reset comes first.
-    ///   - values: whether changes carry values.
+    ///   - position: the position of an earlier watch, from any client of the cluster. If there is none, or it is too
+    ///     old, the first event is a reset.
+    ///   - values: whether changes include values.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true) -> Watch {
         Watch(connection, WatchTarget(text: prefix, isKey: false, values: values), after: position)
     }
@@ -63,8 +63,8 @@ extension StoreClient {
 
     /// Like `watch(_:after:values:)`, with fewer heartbeats, which makes an idle watch cheaper.
     ///
-    /// `heartbeat` is a whole number of seconds from 1 to 60. A silent server is noticed after twice that time plus
-    /// 8 s. The watch throws `invalid` for another value, and at a server before release 0.5.0.
+    /// `heartbeat` is a whole number of seconds from 1 to 60. A silent server is detected after twice that time plus 8
+    /// seconds. The watch throws `invalid` for any other value, and on servers before release 0.5.0.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true, heartbeat: Duration)
         -> Watch
     {
@@ -78,12 +78,12 @@ extension StoreClient {
     }
 }
 
-/// The changes of keys, until the task that reads them is cancelled.
+/// A stream of key changes, which continues until the task that reads it is cancelled.
 ///
-/// Changes of one key come in order. A broken connection is made again, to any node, and the watch resumes at its
+/// Changes to one key arrive in order. If the connection drops, the watch reconnects to any node and resumes at its
 /// position. Changes may then be repeated, which their versions reveal. The client's timeout applies only to the first
-/// connection: when no server is reachable by then, or something other than this store answers, the watch throws
-/// `StoreError`.
+/// connection. The watch throws `StoreError` if no server is reachable by then, or if something other than this store
+/// responds.
 ///
 /// Only one task may read it at a time. A new iteration resumes at `position`.
 public final class Watch: AsyncSequence, Sendable {
@@ -107,8 +107,8 @@ public final class Watch: AsyncSequence, Sendable {
 
     /// Where another watch can resume: `StoreClient.watch(after:)`.
     ///
-    /// Everything up to the event before the current one counts as processed; the current one does when the next is
-    /// requested. `nil` as long as no event has arrived.
+    /// All events before the current one count as processed. The current event counts as processed when the next one is
+    /// requested. `nil` until an event has arrived.
     public var position: String? { place.locked { $0.position } }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(watch: self) }
@@ -141,7 +141,7 @@ public final class Watch: AsyncSequence, Sendable {
                         attempts.succeeded()
                         if let news = try convert(event) { return news }
                     }
-                    events = nil  // The server stops.
+                    events = nil  // The server is shutting down.
                     _ = await attempts.pauseAnyway()
                 } catch {
                     events = nil
@@ -176,7 +176,7 @@ public final class Watch: AsyncSequence, Sendable {
             return try await connection.watch(target, after: after, attempts)
         } catch {
             guard error.code == "bad_event_id", after != nil else { throw error }
-            // The store no longer knows this position; without one, a reset comes first.
+            // The store no longer knows this position. Without a position, the first event is a reset.
             place.locked { $0 = Place() }
             throw StoreError(.unavailable, "the watch is restarting")
         }

@@ -17,7 +17,7 @@ extension StoreNode {
             (self.type, self.path, self.library, self.options) = (type, path, library, options)
         }
 
-        /// Your program's own backend, whose type must differ from the built-in ones.
+        /// Your application's own backend, whose type must differ from the built-in ones.
         public init(_ factory: BackendFactory, path: String, options: [String: OptionValue] = [:]) {
             self.init(type: factory.type, path: path, options: options)
             self.factory = factory

@@ -1,4 +1,4 @@
-// One import is enough for a program: it gets the client, and the few contracts that the API mentions.
+// An application needs only one import: it gets the client, and the few contract types that the API uses.
 @_exported public import KVClient
 
 @_exported public import struct KVProtocols.BackendFactory

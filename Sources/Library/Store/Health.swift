@@ -1,7 +1,7 @@
 extension StoreNode {
-    /// A node's view of its own health. `kv status` shows that of the whole cluster.
+    /// A node's view of its own health. `kv status` shows the health of the whole cluster.
     public struct Health: Hashable, Sendable {
-        /// Something that limits the node.
+        /// A condition that impairs the node.
         public struct Problem: Hashable, Sendable, CustomStringConvertible {
             /// A stable code: one of the `reason_codes` of the node's `/health`, such as `storage_failed`,
             /// `storage_degraded`, `disk_stalled` or `backend_corrupt`. While the node starts and after it has stopped,

@@ -2,7 +2,7 @@ public import KVClient
 public import Logging
 public import ServiceLifecycle
 
-/// A service that runs some work on one instance of a program at a time.
+/// A service that runs some work on one instance of an application at a time.
 ///
 /// ```swift
 /// let election = LeaderElection("scheduler", store: node.store) { lock in
@@ -14,8 +14,9 @@ public import ServiceLifecycle
 /// try await ServiceGroup(services: [node, election, server], logger: logger).run()
 /// ```
 ///
-/// The leader holds the lock `name` of `StoreClient.withLock`, so other clients and `kv lock` can take part. A paused
-/// leader can overlap with its successor: pass the fencing token to other systems, or compare `owner` in a transaction.
+/// The leader holds the lock `name` through `StoreClient.withLock`, so other clients and `kv lock` can take part. A
+/// paused leader can overlap with its successor: pass the fencing token to other systems, or compare `owner` in a
+/// transaction.
 public struct LeaderElection: Service {
     /// The pause between two terms, which keeps failing work from running in a tight loop.
     private static let pause: Duration = .seconds(1)

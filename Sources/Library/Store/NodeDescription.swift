@@ -45,7 +45,8 @@ package struct NodeDescription {
         return configuration
     }
 
-    /// The problems, with the arguments' names where a message suggests a setting of the file.
+    /// Converts the problems to a `Failure`. Where a message suggests a setting of the configuration file, it names the
+    /// corresponding argument instead.
     static func failure(_ problems: ConfigurationProblems) -> StoreNode.Failure {
         StoreNode.Failure(
             problems.description.replacing("$.cluster.security_folder", with: "securityDirectory")

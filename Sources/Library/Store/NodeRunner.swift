@@ -57,8 +57,9 @@ final class NodeRunner: Sendable {
         if case .failure(let error) = result, !(error is CancellationError) { throw StoreNode.Failure(error) }
     }
 
-    /// A group whose service has failed cancels all others together, so the holders may only just have begun to clean
-    /// up. The node releases nothing for them, because it cannot know that their work has ended.
+    /// When one service of a group fails, the group cancels all the other services together, so the holders may only
+    /// just have begun to clean up. The node releases nothing for them, because it cannot know that their work has
+    /// ended.
     private func awaitHolders() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
         while frontEnd.holders.count > 0, frontEnd.listener != nil {

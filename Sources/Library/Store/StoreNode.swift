@@ -20,7 +20,7 @@ public import ServiceLifecycle
 public final class StoreNode: Service {
     /// Why a node cannot be created, start or continue.
     public struct Failure: LocalizedError, CustomStringConvertible {
-        /// What went wrong, and what to do about it. An invalid configuration has one line for each problem.
+        /// The problem and its fix. An invalid configuration has one line for each problem.
         public let description: String
         /// The cause, if it is the data directory or the backend.
         public let storageError: StorageError?
@@ -52,21 +52,21 @@ public final class StoreNode: Service {
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
 
-    /// Creates a node from values, and validates them as a configuration file. It opens nothing yet.
+    /// Creates a node from values, which are validated like a configuration file. It opens nothing yet.
     /// - Parameters:
     ///   - name: this node's name in `members`.
-    ///   - backend: where this node stores its data. Each node may use another type.
+    ///   - backend: where this node stores its data. Each node may use a different type.
     ///   - policy: the number of replicas and the quorums. A smaller cluster has one replica per node.
     ///   - members: all nodes, including this one, in the same order everywhere: the first creates the cluster. The
     ///     default is this node alone, on loopback with the default ports.
     ///   - listenHost: the local address to listen on, such as `0.0.0.0`. The default is the member's host.
     ///   - securityDirectory: the certificates and tokens from `kv security init`. It turns on TLS and authentication,
     ///     and is required for addresses other than loopback, unless you set `cluster.allow_insecure_network`.
-    ///   - settings: further settings of the configuration file, by path. `cluster.name` is one of the cluster, and
-    ///     `limits.memory_bytes` one of this node. The cluster's must be equal on all members. Numbers and Booleans
-    ///     may be text, such as `"8"` or `"true"`.
+    ///   - settings: additional settings of the configuration file, by path. For example, `cluster.name` is a cluster
+    ///     setting, and `limits.memory_bytes` is a setting of this node. Cluster settings must be equal on all members.
+    ///     Numbers and Booleans may be text, such as `"8"` or `"true"`.
     ///   - logger: receives all of the node's log.
-    /// - Throws: ``Failure`` with every problem of the arguments.
+    /// - Throws: ``Failure``, which lists every problem with the arguments.
     public convenience init(
         _ name: String = "node1", backend: Backend, policy: ReplicationPolicy = .standard, members: [Member]? = nil,
         listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: OptionValue] = [:],
@@ -150,8 +150,9 @@ public final class StoreNode: Service {
     /// Either way the node first waits up to 10 seconds until the calls of `withLock` and `withSession` on ``store``
     /// have returned. It then transfers its leadership, gives the requests in progress up to 10 seconds, flushes its
     /// writes to the backend, releases its ports and directory, and returns. You can then run it again.
-    /// - Throws: ``Failure`` where `kv node` exits with an error: for example, a port or the directory is in use, or
-    ///   the data is corrupt and no other node has it. The node outlasts other failures, which ``health()`` reports.
+    /// - Throws: ``Failure`` in the cases where `kv node` exits with an error: for example, a port or the directory is
+    ///   in use, or the data is corrupt and no other node has it. The node keeps running after other failures, which
+    ///   ``health()`` reports.
     public func run() async throws(Failure) { try await runner.run() }
 
     /// Runs the node for the duration of `body`, in a program that has no `ServiceGroup`.
@@ -175,7 +176,7 @@ public final class StoreNode: Service {
         }
     }
 
-    /// The node's own view of its health, which is also that of its `/health` endpoint. It returns within two seconds.
+    /// The node's own view of its health, as also reported by its `/health` endpoint. It returns within two seconds.
     public func health() async -> Health { await frontEnd.health() }
 
     /// Waits until ``Health/isReadyForRollout`` is true. The node may start later than this call.
@@ -219,7 +220,7 @@ public final class StoreNode: Service {
         }
     }
 
-    /// Whether the node runs, and has a cluster map.
+    /// Whether the node is running and has a cluster map.
     package var hasJoined: Bool {
         get async { await frontEnd.health().hasJoined }
     }

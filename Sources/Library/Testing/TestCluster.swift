@@ -109,7 +109,7 @@ public actor TestCluster {
         try await run.stop()
     }
 
-    /// Starts a stopped node with its data and ports, and waits until it accepts calls. Does nothing if it runs.
+    /// Starts a stopped node with its data and ports, and waits until it accepts calls. Does nothing if it is running.
     /// - Parameter index: its position in ``nodes``.
     /// - Throws: `StoreNode.Failure` if there is no such node, or it fails or does not start within a minute.
     public func start(_ index: Int) async throws {

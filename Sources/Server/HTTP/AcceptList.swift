@@ -9,7 +9,7 @@ package struct AcceptList {
     /// Whether the list names this lowercase value with a weight above 0. Wildcards do not count.
     package func names(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
 
-    /// Whether gzip is acceptable and at least as welcome as no encoding (RFC 9110, 12.5.3).
+    /// Whether gzip is acceptable and has at least the weight of `identity` (RFC 9110, 12.5.3).
     package var prefersGzip: Bool {
         let others = weight(of: "*") ?? 0
         let gzip = weight(of: "gzip") ?? weight(of: "x-gzip") ?? others

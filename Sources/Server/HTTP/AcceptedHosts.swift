@@ -1,5 +1,5 @@
-/// The names by which clients may call a server. Another site can point one of its names to this machine, so that its
-/// pages make browsers send requests here (DNS rebinding); these carry that name in `Host`.
+/// The host names that clients may use for a server. Another site can point one of its names at this machine, so that
+/// its pages make browsers send requests here (DNS rebinding). Such requests carry that site's name in `Host`.
 public struct AcceptedHosts: Hashable, Sendable {
     private let names: Set<String>
 
@@ -8,8 +8,8 @@ public struct AcceptedHosts: Hashable, Sendable {
         self.names = Set(names.map { AcceptedHosts.name($0[...]) })
     }
 
-    /// Whether a request with this `Host` field may be answered. Accepted are addresses, `localhost` and names below
-    /// it, names without a dot, which no site on the internet has, and the given names.
+    /// Whether to serve a request with this `Host` field. Accepts IP addresses, `localhost` and its subdomains, the
+    /// given names, and names without a dot, which no site on the internet has.
     func accepts(_ field: String) -> Bool {
         if field.utf8.first == UInt8(ascii: "[") { return AcceptedHosts.isBracketed(field) }
         let host = AcceptedHosts.name(field.prefix { $0 != ":" })

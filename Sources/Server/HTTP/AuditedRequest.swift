@@ -9,13 +9,13 @@ internal import NIOCore
 /// A request that belongs in the audit trail. Confined to the request's task.
 ///
 /// The server audits every method other than GET and HEAD, except on the paths listed here. A new route is therefore
-/// audited without doing anything, under its method and path until it gets a name. Of the reads, it audits the export
+/// audited automatically, under its method and path until it gets an action name. The only audited read is the export
 /// of tokens.
 package final class AuditedRequest {
     /// Carries the client's address in a forwarded request. Older servers reject unknown headers that begin with `kv-`.
     package static let clientHeader = "x-kv-client"
 
-    /// Writes of single keys, reads that use POST, and the processes' own traffic.
+    /// Single-key writes, reads that use POST, and traffic between the cluster's processes.
     private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
     private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/session", "/redis/describe"]
     private static let actions = [
@@ -35,18 +35,18 @@ package final class AuditedRequest {
     ]
 
     package let action: String
-    /// An endpoint can add what it has parsed from the body.
+    /// An endpoint can add details that it has parsed from the body.
     package var target: String
     /// Set when another process has responded, and has therefore recorded the action.
     package var isForwarded = false
-    /// Set if a request that clients poll has changed nothing.
+    /// Set if a polled request has changed nothing.
     package var isRepetition: Bool = false
     package private(set) var client = ""
     private var via: String?
     /// The outcome to record if the request succeeds.
     private var success: AuditRecord.Outcome = .ok
     private var prefix: String?
-    /// Whether a prefix delete has a cursor, which any client can make up.
+    /// Whether a prefix delete has a cursor. Any client can forge one.
     private var mayContinue: Bool = false
 
     /// `nil` for a request that is not audited.
@@ -82,7 +82,8 @@ package final class AuditedRequest {
         prefix = parameters["prefix"]
     }
 
-    /// Determines the client's address. With security, only a member may name another client than itself.
+    /// Determines the client's address. With security enabled, only a cluster member may name a client other than
+    /// itself.
     func identify(_ request: RequestContext, over channel: any Channel, _ common: ServerCommons) async throws {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"

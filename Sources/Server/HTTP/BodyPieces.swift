@@ -1,8 +1,8 @@
 package import HummingbirdCore
 package import NIOCore
 
-/// Splits a large response body. Copying or encrypting it in one turn would stall the event loop, so each piece is
-/// written only when the socket has taken the previous one.
+/// Splits a large response body. Copying or encrypting it in one step would stall the event loop, so each piece is
+/// written only after the socket has accepted the previous one.
 enum BodyPieces {
     /// A value of the default maximum size fits into one piece.
     static let length: Int = 2 << 20

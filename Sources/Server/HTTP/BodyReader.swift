@@ -3,9 +3,9 @@ internal import HummingbirdCore
 internal import KVLimits
 package import NIOCore
 
-/// Reads the body of one request within limits of size and time. Confined to the task that serves the request.
+/// Reads the body of one request, subject to size and time limits. Confined to the task that serves the request.
 package final class BodyReader {
-    /// The memory that one byte of a body costs: it is held as received, as a JSON string and as a decoded value.
+    /// The memory cost of one body byte: it is held as received, as a JSON string and as a decoded value.
     static let costPerByte = 3
 
     /// Set once the sender is known, before anything is read.
@@ -17,7 +17,7 @@ package final class BodyReader {
     private var isAtEnd: Bool
     private var length = 0
     private var collected: ByteBuffer?
-    /// The length that the client announced, in bytes; `nil` for a chunked body.
+    /// The declared `Content-Length` in bytes, or `nil` for a chunked body.
     package let announcedLength: Int?
 
     init(_ request: Request, limits: HTTPServerLimits) {
@@ -33,12 +33,12 @@ package final class BodyReader {
     package var hasMore: Bool { !isAtEnd }
 
     /// Reads the whole body. Later calls return it again, so that a request can be retried at another controller.
-    /// - Throws: 413 as soon as the body has, or announces, more than `limit` bytes; 408 when it arrives too slowly;
-    ///   400 when the connection ends before the body does; 503 when the server has no memory for it.
+    /// - Throws: 413 as soon as the body or its declared length exceeds `limit` bytes; 408 if it arrives too slowly;
+    ///   400 if the connection closes before the body is complete; 503 if the server has no memory for it.
     package func collect(upTo limit: Int) async throws -> ByteBuffer {
         if let announcedLength, announcedLength > limit {
-            // Some clients read the answer only after they have sent the whole body, so a moderately long one is read
-            // and discarded.
+            // Some clients read the response only after they have sent the whole body, so a moderately long body is
+            // read and discarded.
             if announcedLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
             throw Problem.bodyTooLarge(limit: limit)
         }
@@ -50,8 +50,9 @@ package final class BodyReader {
         return body
     }
 
-    /// Charges each part before it is kept and the next is read. Charging the announced length would let a sender hold
-    /// the budget without sending anything, and waiting for memory would leave uncounted parts in the connection.
+    /// Charges each part to the memory budget before keeping it and reading the next. Charging the declared length
+    /// would let a sender hold the budget without sending anything, and waiting for memory would leave uncounted parts
+    /// buffered in the connection.
     /// - Returns: `nil` if the budget is exhausted.
     private func gather(upTo limit: Int) async throws -> ByteBuffer? {
         func charge(_ bytes: Int) throws -> Bool {
@@ -70,7 +71,7 @@ package final class BodyReader {
         return body
     }
 
-    /// Reads and discards the rest of the body, within limits, so that the client gets to see the answer.
+    /// Reads and discards the rest of the body, within limits, so that the client receives the response.
     /// - Returns: whether the connection may be used for another request.
     func discardRest() async throws -> Bool {
         var discarded = 0
@@ -83,8 +84,8 @@ package final class BodyReader {
         return true
     }
 
-    /// The next part of the body. Hummingbird reports a connection that ended too early like a complete body: announced
-    /// lengths are therefore checked here, and for chunked bodies `ConnectionGuard` reports an error.
+    /// The next part of the body. Hummingbird reports a prematurely closed connection like a complete body, so the
+    /// declared length is checked here. For a chunked body, `ConnectionGuard` reports an error.
     private func next() async throws -> ByteBuffer? {
         guard !isAtEnd else { return nil }
         var current = iterator ?? request.body.makeAsyncIterator()

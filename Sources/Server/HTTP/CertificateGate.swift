@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// Enforces the `Standing` of a request's certificate before its route runs, and while its connection stays open.
 package final class CertificateGate: Sendable {
-    /// What a server grants to a certificate that is not a member's.
+    /// The access that a server grants to a certificate that does not belong to a cluster member.
     package enum Exception {
         case allowed
         case response(Response)
@@ -46,7 +46,7 @@ package final class CertificateGate: Sendable {
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
         request.certificateStart = presented.start
-        // The controller knows more than this server's map, and applies the same rule to the message.
+        // The controller has newer information than this server's map, and applies the same rule to the message.
         if access == .process { return nil }
         if standing.permits(.participate) {
             closeOnRemoval(channel, presented, certificates)
@@ -69,7 +69,7 @@ package final class CertificateGate: Sendable {
         return await standing(of: presented, certificates).permits(.participate)
     }
 
-    /// A separate controller is in no map. `kv up` uses a process's own certificate before there is a map.
+    /// A separate controller is not listed in any map. `kv up` uses a process's own certificate before there is a map.
     private func standing(of presented: Credential, _ own: ClusterCertificates) async -> Standing {
         presented.standing(among: await members()) { $0 == "controller" || $0 == own.name ? .member : .unknown }
     }
@@ -81,7 +81,8 @@ package final class CertificateGate: Sendable {
         return try await channel.eventLoop.submit { channel.credential() }.get()
     }
 
-    /// Also ends the streams and the long responses that were admitted earlier.
+    /// Closes the connection when the certificate's holder is no longer a member. That also ends streams and long
+    /// responses that were admitted earlier.
     private func closeOnRemoval(_ channel: any Channel, _ presented: Credential, _ own: ClusterCertificates) {
         let key = ObjectIdentifier(channel)
         guard watched.locked({ $0.insert(key).inserted }) else { return }

@@ -5,10 +5,10 @@ internal import KVSecurity
 internal import Logging
 internal import NIOCore
 
-/// Hummingbird's HTTP/1 connection with additions: the fast path in front of the parser, a guard behind it, and the
-/// connection's own event loop as the executor of its requests.
+/// Extends Hummingbird's HTTP/1 connection: adds the fast path before the parser and a `ConnectionGuard` after it, and
+/// runs requests on the connection's own event loop.
 struct ConnectionChannel: ServerChildChannel {
-    /// A connection that is being served already.
+    /// A connection whose serving task has already started.
     struct Value: ServerChildChannelValue {
         let channel: any Channel
         let service: Task<Void, Never>
@@ -18,12 +18,12 @@ struct ConnectionChannel: ServerChildChannel {
     let common: ServerCommons
     let fast: [FastRoute]
 
-    /// The limit of bytes that the operating system buffers beyond those in flight to the client. It is low enough to
-    /// tell a slow client, which still reads its answer, from a dead one.
+    /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. It is low enough
+    /// to distinguish a slow client, which is still reading its response, from a dead one.
     private static let unsentInSystem = 128 << 10
 
-    /// Serving begins here and not in `handle`: a server that stops drops connections that it has accepted and not
-    /// handled yet, and dropping one that nobody serves would end the process.
+    /// Serving starts here rather than in `handle`. A stopping server drops connections that it has accepted but not
+    /// yet handled, and dropping a connection that no task serves would crash the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.closeOnExec()
         common.windingDown.socketOpened()

@@ -4,50 +4,53 @@ internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Handles a connection behind its parser. It answers requests that the parser rejects, which never reach a handler,
-/// with a problem document and closes the connection; tells clients that wait before they send a body to continue; lets
-/// pending output leave before the connection closes; and closes idle connections.
+/// Manages a connection after the HTTP parser in the pipeline:
+/// - If the parser rejects a request, which then never reaches a handler, it sends a problem document and closes the
+///   connection.
+/// - It sends `100 Continue` to clients that wait for it before sending a body.
+/// - It flushes pending output before the connection closes.
+/// - It closes idle connections.
 final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Longer announced bodies are refused before they are sent.
+    /// A body with a longer declared length gets no `100 Continue`, so it is rejected before it is sent.
     private static let longestBodyWorthAsking = 256 << 20
-    /// How long a closing connection waits for a client that reads nothing: a process that stops waits for it.
+    /// How long a closing connection waits for a client that reads nothing. Process shutdown waits for this.
     private static let endingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let lastCall = Duration.milliseconds(300)
     /// How long a dismissed connection discards input, unless the client closes it first.
     private static let linger = TimeAmount.milliseconds(500)
-    /// How long a connection may go without a token when the server is short of connections.
+    /// How long a connection may stay unauthenticated when the server is near its connection limit.
     private static let tokenTimeout = TimeAmount.seconds(1)
 
     private let common: ServerCommons
     private var documents: DocumentEncoder
     private var context: ChannelHandlerContext?
-    /// The context of the encoder: complete answers are written as bytes and bypass it.
+    /// The encoder's context. Complete responses are written as bytes and bypass the encoder.
     private var encoder: ChannelHandlerContext?
-    /// The number of requests that began to arrive and whose answers are not completely written.
+    /// The number of requests that have begun to arrive and whose responses are not completely written.
     private var answersOwed = 0
     private var isReceiving = false
-    /// The problem to send once the earlier requests are answered; nothing more is read.
+    /// The problem to send after the responses to earlier requests. Once it is set, nothing more is read.
     private var refusal: Problem?
     private var isRefused = false
-    /// The connection closes as soon as the pending output has left; nothing more is read.
+    /// The connection closes as soon as the pending output has been sent. Nothing more is read.
     private(set) var isEnding = false
-    /// Bytes arrived after the last answer: the beginning of a request.
+    /// Whether bytes have arrived since the last response, which means that a request has begun.
     private var hasBegun = true
-    /// The client speaks HTTP/1.0: for it the end of the connection ends the body, and it does not know chunks.
+    /// The client uses HTTP/1.0, which has no chunked encoding: closing the connection ends the body.
     private var isOldClient = false
-    /// The server stops: the connection closes with its next answer, or soon if no request follows.
+    /// The connection closes with its next response, or soon if no request follows, such as during server shutdown.
     private var isLast = false
     /// The head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
-    /// When the client last sent or read something, or was last answered.
+    /// When the client last sent or read data, or the server last wrote a response.
     private(set) var lastActivity = NIODeadline.now()
-    /// The written bytes that the operating system had not taken at the last check.
+    /// The number of written bytes that the OS had not accepted at the last check.
     private var unsent = 0
     private var idleCheck: Scheduled<Void>?
     /// Set until the connection has authenticated a request, if the server requires that.
@@ -75,7 +78,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         readerPlace = nil
     }
 
-    /// Counts the connection and its unread output against the sender's shares. Returns `false` if it has too many.
+    /// Counts the connection and its unread output against the sender's shares. Returns `false` if the sender has too
+    /// many connections.
     func assign(to grant: Grant) -> Bool {
         tokenCheck.take()?.cancel()
         let reader = grant.reader
@@ -86,7 +90,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         return readerPlace != nil
     }
 
-    // MARK: - Time
+    // MARK: - Timeouts
 
     /// The time after which an inactive connection is closed. Proxies and clients keep idle connections for their next
     /// request, which fails if the server closes the connection at that moment. So idle connections have a longer
@@ -103,8 +107,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in self?.checkIdle() }
     }
 
-    /// Closes the connection when it is inactive for too long. A request that is being answered may take any time, and
-    /// a client may read its answer slowly; but a request must arrive, and the client must read something.
+    /// Closes the connection if it has been inactive for too long. Handling a request may take any time, and a client
+    /// may read its response slowly, but a request must arrive, and the client must read something.
     private func checkIdle() {
         guard let context, context.channel.isActive else { return }
         let before = unsent
@@ -120,7 +124,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             tellOfCutOff(context)
             context.close(promise: nil)
         } else {
-            // A request that begins meanwhile has the shorter limit.
+            // A request that begins during the wait has the shorter limit.
             checkIdle(after: min(limit - idle, TimeAmount(common.limits.idleTimeout)))
         }
     }
@@ -152,7 +156,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    // MARK: - Coming in
+    // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isEnding, refusal == nil else { return }
@@ -185,14 +189,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         let wait = TimeAmount(ConnectionGuard.lastCall) - (NIODeadline.now() - lastActivity)
         guard wait > .zero else { return dismiss(.shuttingDown, context) }
         context.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in
-            // A request that arrives meanwhile is the last one, and its answer closes the connection.
+            // A request that arrives during the wait is the last one, and its response closes the connection.
             guard let self, let context = self.context, !isEnding, answersOwed == 0 else { return }
             awaitLastCall(context)
         }
     }
 
-    /// Closes a connection that owes no response. A request may be in flight, so a `not_applied` response is sent in
-    /// advance and further input is discarded. The close is staged, because a reset could discard that response
+    /// Closes a connection that has no outstanding response. A request may be in flight, so a `not_applied` response is
+    /// sent in advance and further input is discarded. The close is staged, because a reset could discard that response
     /// (RFC 9112, 9.6).
     private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
         guard !isEnding, let encoder else { return }
@@ -207,24 +211,24 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Whether every request is answered, and none is refused.
+    /// Whether every request has had its response, and none was rejected.
     var owesNothing: Bool { answersOwed == 0 && refusal == nil }
 
-    /// A complete request arrived that bypasses the parser; `send` answers it.
+    /// Records a complete request that bypasses the parser. Its response goes through `send`.
     func requestCame(at time: NIODeadline) {
         answersOwed += 1
         lastActivity = time
     }
 
-    /// Bytes of a request arrived, on whichever path.
+    /// Records that bytes of a request arrived, on either path.
     func bytesCame() { hasBegun = true }
 
-    /// A part of a request on the fast path arrived.
+    /// Records that part of a fast-path request arrived.
     func somethingCame() {
         lastActivity = .now()
     }
 
-    /// Reports an interrupted body to its reader, who would otherwise take the end of the connection for the end of the
+    /// Reports a truncated body to its reader, which would otherwise mistake the closed connection for the end of the
     /// body.
     private func tellOfCutOff(_ context: ChannelHandlerContext) {
         guard isReceiving else { return }
@@ -250,7 +254,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard !isEnding, refusal == nil else { return }
         guard let error = error as? HTTPParserError, error != .invalidEOFState, !isReceiving else {
-            // Requests that arrived completely before the client closed its side are still answered.
+            // Requests that arrived completely before the client closed its side still get their responses.
             let isOwedMore = answersOwed > (isReceiving ? 1 : 0)
             tellOfCutOff(context)
             if !isOwedMore || !(error is HTTPParserError) { close(context: context, mode: .all, promise: nil) }
@@ -271,7 +275,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         send(problem.document(requestID: id), requestID: id, ends: true)
     }
 
-    // MARK: - Going out
+    // MARK: - Outbound
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         lastActivity = .now()
@@ -299,7 +303,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Writes a complete answer, and closes the connection after it if `ends` is set.
+    /// Writes a complete response, and then closes the connection if `ends` is set.
     func send(_ document: Document, requestID: String, isHead: Bool = false, ends: Bool) {
         guard let context, let encoder else { return }
         let bytes: ByteBuffer = documents.encode(document, requestID: requestID, isHead: isHead, ends: ends)
@@ -314,7 +318,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Continues a chunked body whose head has been written.
     func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
 
-    /// Like `send`, in `BodyPieces`. The document's lease pays for the body.
+    /// Like `send`, but writes the body in `BodyPieces`. The document's lease accounts for the body's memory.
     /// - Parameter completion: called after the last piece, unless the connection closes first.
     func sendInPieces(_ document: Document, requestID: String, ends: Bool, completion: @escaping () -> Void) {
         let head = common.bytes(of: document, requestID: requestID, isHead: true, ends: ends)
@@ -346,7 +350,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Counts a large write against the response budget until the socket has taken it or the connection has closed.
+    /// Counts a large write against the response budget until the socket has accepted it or the connection has closed.
     private func charging(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
@@ -365,14 +369,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if refusal != nil { sendRefusal() }
     }
 
-    /// Closes the connection, or its output, when all written bytes have left or the client stops reading them: a
-    /// caller may therefore answer and close at once.
+    /// Closes the connection, or its output, once all written bytes have been sent or the client stops reading them. A
+    /// caller may therefore write a response and close immediately.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if mode == .all { isEnding = true }
         guard mode != .input, let encoder, unsentBytes(context) > 0 else {
             return context.close(mode: mode, promise: promise)
         }
-        // An empty write completes only after all earlier ones have left.
+        // An empty write completes only after all earlier writes have been sent.
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { _ in context.close(mode: mode, promise: promise) }
         encoder.writeAndFlush(NIOAny(ByteBuffer()), promise: written)
@@ -380,7 +384,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 }
 
-/// The connection ended, or broke, in the middle of a request.
+/// The connection closed or failed in the middle of a request.
 private struct RequestCutOff: Error {}
 
 extension HTTPRequestHead {

@@ -15,7 +15,7 @@ final class DateField: Sendable {
 
     var value: String { current { $0.text } }
 
-    /// The header lines that all answers within a second share: the date and the security fields.
+    /// The header lines that all responses within a second share: the date and the security fields.
     var lines: [UInt8] { current { $0.lines } }
 
     private func current<Part: Sendable>(_ part: (borrowing Cached) -> Part) -> Part {

@@ -4,8 +4,8 @@ package import KVLimits
 package import KVProtocols
 internal import NIOCore
 
-/// An answer and its body. The fields that most answers of `/kv` have are properties of their own, so that
-/// creating an answer allocates no list of fields.
+/// A response and its body. The header fields that most `/kv` responses have are separate properties, so that creating
+/// a response allocates no field list.
 package struct Document: Sendable {
     package enum ContentType: String, Sendable {
         case json = "application/json"
@@ -15,18 +15,18 @@ package struct Document: Sendable {
     }
 
     package var status: HTTPResponse.Status
-    /// The version of the answer's record, sent as its `ETag`.
+    /// The version of the response's record, sent as its `ETag`.
     package var version: Version?
     /// The body is the JSON form of a record that also has a raw form: each form has its own `ETag`.
     package var isJSONForm = false
     /// The form depends on `Accept`, which caches must know.
     package var variesByAccept = false
-    /// The leader that decided the request.
+    /// The leader that executed the request.
     package var leader: String?
-    /// The node that answers.
+    /// The node that sends the response.
     package var server: String?
     package var contentType: ContentType?
-    /// Further header fields.
+    /// Additional header fields.
     package var fields: [HTTPField]
     package var body: [UInt8]
     /// Set if `body` is only the first part of a streamed body: waits for the next part.
@@ -46,7 +46,7 @@ package struct Document: Sendable {
         self.body = body
     }
 
-    /// The answer for the general path.
+    /// The response for the general path.
     package var response: Response {
         var headers = HTTPFields()
         if let version {
@@ -74,8 +74,9 @@ package struct Document: Sendable {
     /// Whether RFC 9110 forbids a body, and with it `Content-Length`.
     private var isBodiless: Bool { status == .noContent || status == .notModified }
 
-    /// Appends the whole answer in its wire format, with `lines`, which every answer carries. Names and values are not
-    /// checked for line ends and must not have any: that holds for `HTTPField`, names of nodes and valid request ids.
+    /// Appends the whole response in its wire format, including `lines`, which every response carries. Names and values
+    /// are not checked for line breaks and must not contain any. That holds for `HTTPField`, node names and valid
+    /// request IDs.
     func write(to bytes: inout ByteSink, lines: [UInt8], requestID: String, isHead: Bool, ends: Bool) {
         writeStatus(to: &bytes)
         if let version {

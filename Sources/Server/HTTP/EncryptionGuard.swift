@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import NIOCore
 
-/// Answers clients that send plain HTTP to an encrypted port. Otherwise they would only see the connection close, and
+/// Sends an error to clients that use plain HTTP on a TLS port. Otherwise they would only see the connection close, and
 /// could not know whether their write was applied.
 final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
@@ -38,7 +38,7 @@ extension Problem {
         outcome: .notApplied)
 }
 
-/// Reports arriving bytes to the connection guard where the parser has no fast path in front of it.
+/// Reports incoming bytes to the `ConnectionGuard` on connections that have no fast path before the parser.
 final class ArrivalNote: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

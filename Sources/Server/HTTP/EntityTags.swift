@@ -2,9 +2,8 @@ package import KVProtocols
 
 /// The value of `If-Match` or `If-None-Match`.
 ///
-/// A value has two representations, JSON and raw, which must not share a strong tag (RFC 9110, 8.8.1). The tag of the
-/// raw one is the version, as in answers to writes and in 412; the tag of the JSON one is the version followed by
-/// `-json`.
+/// A value has two representations, JSON and raw, which must not share a strong tag (RFC 9110, 8.8.1). The raw tag is
+/// the version, as in responses to writes and in 412 responses. The JSON tag is the version followed by `-json`.
 package enum EntityTags: Hashable, Sendable {
     /// The field is `*`.
     case any

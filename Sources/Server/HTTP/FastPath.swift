@@ -1,15 +1,15 @@
 package import NIOCore
 
-/// Answers some requests of a route as soon as their bytes have arrived, without the general parser and without a task.
-/// Suitable for requests that are recognised by their head alone and have a short body.
+/// Handles some requests of a route as soon as their bytes have arrived, without the general parser and without a task.
+/// Suitable for requests that can be recognized by their head alone and have a short body.
 package protocol FastPath: Sendable {
     /// The longest accepted body in bytes.
     var maximumBodyLength: Int { get }
 
-    /// Whether this request of the route is answered here; the general path handles the others.
+    /// Whether the fast path handles this request. The general path handles the route's other requests.
     func takes(_ head: RequestHead) -> Bool
 
-    /// Answers an accepted request. `completion` is called once, on any thread, perhaps before this returns.
+    /// Responds to an accepted request. `completion` is called once, on any thread, possibly before this returns.
     func answer(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (Document) -> Void)

@@ -3,13 +3,13 @@ internal import KVLimits
 internal import KVSecurity
 internal import NIOCore
 
-/// Offers each request of a connection to a `FastPath` first, working on the raw bytes in front of the general path's
-/// parser. It handles one request at a time: requests that a client sends before it has its answer, or without reading
-/// earlier answers, wait here, and reading from the socket stops.
+/// Offers each request on a connection to a `FastPath` first, working on the raw bytes before the general path's
+/// parser. It handles one request at a time. Requests that a client sends before it has its response, or without
+/// reading earlier responses, wait here, and reading from the socket stops.
 ///
-/// Other requests are passed to the parser, one by one as long as it is clear where each ends; the next may then use
-/// the fast path again. After a request that `RequestHead.find` leaves to the parser, and after the one that a client
-/// announces as its last, everything goes to the parser for good.
+/// Other requests are passed to the parser, one at a time as long as it is clear where each ends, so the next request
+/// may use the fast path again. After a request that `RequestHead.find` leaves to the parser, or that the client marks
+/// as its last, the connection switches to the parser permanently.
 final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -27,7 +27,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         case general
     }
 
-    /// Longer heads, in bytes, go to the parser, which has limits of its own.
+    /// In bytes. Longer heads go to the parser, which has its own limits.
     private static let longestHead = 8 << 10
 
     private let routes: [FastRoute]
@@ -36,28 +36,28 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private let connection: ConnectionGuard
     private let common: ServerCommons
     private var state = State.open
-    /// Bytes that are not processed yet: the beginning of a request, or requests that wait for an earlier answer.
+    /// Unprocessed bytes: the beginning of a request, or requests that wait for an earlier response.
     private var received = ByteBuffer()
-    /// Pays for a large body until its request is answered.
+    /// Accounts for the memory of a large body until the response is ready.
     private var bodyLease: MemoryLease?
     private var started = NIODeadline.now()
     private var isAdvancing = false
     private var hasPassedOn = false
     private var isReadHeld = false
     private var endsWhenAnswered = false
-    /// The client has closed its side. The general path is told when nothing is left to answer here.
+    /// The client has closed its side. The general path is notified once no responses are pending here.
     private var isInputEnded = false
     /// The last accepted `Host`: the next request usually has the same.
     private var acceptedHost: String?
     private var context: ChannelHandlerContext?
-    /// Cheaper than asking the context each time.
+    /// Cached, which is cheaper than getting it from the context each time.
     private var channel: (any Channel)?
-    /// That of the request in progress.
+    /// The ID of the request in progress.
     private var requestID: String = ""
-    /// Takes the response to the request in progress. One closure serves all requests, which saves allocations.
+    /// Receives the response to the request in progress. One closure serves all requests, which saves allocations.
     private var completion: @Sendable (Document) -> Void = { _ in }
 
-    /// - Parameter routes: those with a fast path, the most frequent first.
+    /// - Parameter routes: the routes that have a fast path, the most frequently used first.
     init(_ routes: [FastRoute], connection: ConnectionGuard, common: ServerCommons) {
         self.routes = routes
         self.connection = connection
@@ -84,7 +84,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// The memory in bytes that the waiting requests use.
     var capacity: Int { received.capacity }
 
-    // MARK: - Coming in
+    // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !connection.isEnding else { return }
@@ -100,7 +100,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         advance(context)
     }
 
-    /// Processes the received bytes as far as possible; in a loop, as answers may be complete at once.
+    /// Processes as many of the received bytes as possible. It loops, because a response may complete synchronously.
     private func advance(_ context: ChannelHandlerContext) {
         guard !isAdvancing else { return }
         isAdvancing = true
@@ -110,7 +110,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if connection.isEnding || received.readableBytes == 0 { received = ByteBuffer() }
     }
 
-    /// Returns `false` when something else must happen first.
+    /// Returns `false` if processing must wait for another event.
     private func step(_ context: ChannelHandlerContext) -> Bool {
         switch state {
         case .open:
@@ -160,7 +160,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             found.head.contentLength <= fast.path.maximumBodyLength, fast.path.takes(found.head),
             fast.route.honours(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
         else {
-            // Bytes that follow a client's last request are left for the parser to refuse.
+            // Bytes that follow a client's last request are left for the parser to reject.
             state = found.head.ends ? .general : .passing(found.length + found.head.contentLength)
             return true
         }
@@ -188,7 +188,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         return true
     }
 
-    /// Whether the sender's token permits the request. If not, the general path answers.
+    /// Whether the sender's token permits the request. If not, the general path responds.
     private func isAdmitted(_ head: inout RequestHead, _ route: Route) -> Bool {
         guard let grant = common.security.admit(head, route.access), connection.assign(to: grant) else { return false }
         head.grant = grant
@@ -217,11 +217,11 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         finish(Problem.bodyTooSlow.document(requestID: requestID))
     }
 
-    /// The handlers behind this one are not told of a read that brought nothing for them.
+    /// Notifies the later handlers only if the read delivered data to them.
     func channelReadComplete(context: ChannelHandlerContext) {
         if exchange(&hasPassedOn, with: false) { return context.fireChannelReadComplete() }
-        // They are idle, so they have no reason to hold the next read back. Asking for it here keeps the channel from
-        // passing its own request through all of them.
+        // The later handlers are idle, so they have no reason to delay the next read. Requesting it here keeps the
+        // channel from passing its own read request through all of them.
         if case .answering = state, received.readableBytes == 0 { context.read() }
     }
 
@@ -229,16 +229,16 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if isBusy, received.readableBytes > 0 { isReadHeld = true } else { context.read() }
     }
 
-    // MARK: - Going out
+    // MARK: - Outbound
 
     private func finish(_ document: Document) {
         bodyLease = nil
         guard case .answering(let isHead) = state, channel?.isActive == true else { return }
-        // No other request begins while the answer is being written, during which the channel may close.
+        // No other request begins while the response is being written. The channel may close during the write.
         let (ends, status) = (endsWhenAnswered || common.windingDown.isUnderWay, document.status.code)
         guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
             return connection.sendInPieces(document, requestID: requestID, ends: ends) { [self] in
-                // The server may have begun to stop after the head was sent.
+                // Server shutdown may have begun after the head was sent.
                 if endsWhenAnswered, !ends { context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
                 didSend(status: status)
             }
@@ -260,7 +260,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelWritabilityChanged()
     }
 
-    /// Continues with the bytes that arrived meanwhile.
+    /// Resumes processing the buffered bytes.
     private func resume(_ context: ChannelHandlerContext) {
         advance(context)
         if hasPassedOn {
@@ -278,7 +278,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Whether an answer is in progress here, or requests wait until the client reads earlier answers.
+    /// Whether a response is in progress here, or requests are waiting for the client to read earlier responses.
     private var isBusy: Bool {
         switch state {
         case .answering: true
@@ -287,7 +287,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    // MARK: - The end
+    // MARK: - Closing
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ChannelShouldQuiesceEvent { endsWhenAnswered = true }

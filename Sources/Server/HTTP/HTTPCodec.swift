@@ -23,8 +23,8 @@ struct HTTPCodec {
         encoder = try pipeline.context(handlerType: HTTPResponseEncoder.self)
     }
 
-    /// Tries `setUp` on an in-memory channel, so that an incompatible dependency fails the start instead of closing
-    /// every connection.
+    /// Tries `setUp` on an in-memory channel, so that an incompatible dependency causes a startup failure instead of
+    /// closing every connection.
     static func verify<Value: Sendable>(_ setUp: (any Channel) -> EventLoopFuture<Value>) throws(Unsupported) {
         let channel = EmbeddedChannel()
         do {

@@ -1,11 +1,11 @@
 package import HTTPTypes
 
 extension HTTPField.Name {
-    /// The node that answered.
+    /// The node that sent the response.
     package static let kvServedBy = fixed("KV-Served-By")
-    /// The leader that decided the request.
+    /// The leader that executed the request.
     package static let kvLeader = fixed("KV-Leader")
-    /// The time in milliseconds since 1970 from which a raw value counts as deleted.
+    /// When a raw value expires, in milliseconds since 1970.
     package static let kvExpiresAt = fixed("KV-Expires-At")
     /// The cluster for which a request is meant.
     static let kvClusterID = fixed("KV-Cluster-ID")
@@ -28,7 +28,7 @@ extension HTTPField {
     package static let prometheus = HTTPField(name: .contentType, value: "text/plain; version=0.0.4; charset=utf-8")
     package static let connectionClose = HTTPField(name: .connection, value: "close")
 
-    /// Fields of every answer, errors included: no stored value may be interpreted as a page or a script.
+    /// Sent with every response, including errors, because no stored value may be interpreted as a page or a script.
     static let security: [HTTPField] = [
         HTTPField(name: .xContentTypeOptions, value: "nosniff"),
         HTTPField(name: .contentSecurityPolicy, value: "default-src 'self'"),

@@ -7,9 +7,9 @@ package import Logging
 package import NIOCore
 internal import ServiceLifecycle
 
-/// The HTTP/1.1 server of both kinds of process: routes, request ids, origin checks, rights, limits, problem documents
-/// and security fields. Built on Hummingbird's server without its router, which would normalise paths that are keys
-/// here.
+/// The HTTP/1.1 server of nodes and controllers: routing, request IDs, origin checks, permissions, limits, problem
+/// documents and security headers. Uses Hummingbird's server without its router, which would normalize paths that
+/// contain keys.
 package struct HTTPServer: Service {
     private let host: String
     private let port: Int
@@ -21,11 +21,11 @@ package struct HTTPServer: Service {
 
     /// - Parameters:
     ///   - port: 0 selects any free port.
-    ///   - hosts: the names by which clients may call this server.
+    ///   - hosts: the host names that clients may use for this server.
     ///   - responses: the budget that the fast paths of `routes` use, if there are any.
-    ///   - clusterID: looks up the ID with which `KV-Cluster-ID` is compared; `nil` without a cluster map.
-    ///   - deliverAudit: adds a record to the event log. If it returns `false`, the next heartbeat takes the record.
-    ///   - onBound: receives the port before the first request is answered.
+    ///   - clusterID: looks up the ID to compare `KV-Cluster-ID` with; returns `nil` without a cluster map.
+    ///   - deliverAudit: adds a record to the event log. If it returns `false`, the next heartbeat carries the record.
+    ///   - onBound: receives the port before the first request is served.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
         security: ServerSecurity, routes: Routes, responses: MemoryBudget? = nil, eventLoopGroup: any EventLoopGroup,
@@ -49,13 +49,13 @@ package struct HTTPServer: Service {
         self.onBound = onBound
     }
 
-    /// Serves until graceful shutdown (requests in progress are finished) or cancellation.
-    /// - Throws: `HTTPServerError` when the server can't listen on the address; `HTTPCodec.Unsupported`.
+    /// Serves until cancellation, or until a graceful shutdown, which finishes the requests in progress.
+    /// - Throws: `HTTPServerError` if the server cannot listen on the address; `HTTPCodec.Unsupported`.
     package func run() async throws {
         weak var server: AnyObject?
         try await serve { server = $0 }
-        // Hummingbird shuts down in a task of its own, which uses the event loop once more when it ends, and keeps the
-        // server alive until then. The caller is about to shut that loop down.
+        // Hummingbird shuts down in a separate task, which uses the event loop once more when it ends, and keeps the
+        // server alive until then. Wait for that task, because the caller is about to shut the loop down.
         let deadline = ContinuousClock.now + .seconds(1)
         while server != nil, ContinuousClock.now < deadline {
             // Without a graceful shutdown there is no such task, so a cancelled caller need not wait.
@@ -92,7 +92,8 @@ package struct HTTPServer: Service {
         }
     }
 
-    /// To be called some time before graceful shutdown, while requests are still accepted.
+    /// Makes every response close its connection. Call it some time before graceful shutdown, while requests are still
+    /// accepted.
     package func windDown() { common.windingDown.begin() }
 
     private var channelConfiguration: HTTP1Channel.Configuration {
@@ -118,8 +119,8 @@ package struct HTTPServer: Service {
         do {
             try await writer.write(response: response.head, body: isBare ? ResponseBody() : response.body)
         } catch {
-            // An incomplete answer closes the connection, whatever the error was: an error of a connection to a node,
-            // for instance, says nothing about the client's.
+            // An incomplete response closes the connection, whatever the error was. For example, an error on a
+            // connection to a node implies nothing about the client's connection.
             throw ConnectionEnd()
         }
         // The connection now accounts for the bytes that the client has not read.
@@ -136,7 +137,7 @@ package struct HTTPServer: Service {
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
-            // First, because the client would take any other rejection for one by its own cluster.
+            // Checked first, because the client would assume that any other rejection came from its own cluster.
             try await common.cluster.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, common.hosts)
             try request.requirePlainBody()
@@ -158,7 +159,7 @@ package struct HTTPServer: Service {
             try await route.inputs(of: request.method)?.check(request)
             let response = try await perform(&request, route, channel)
             let length = response.body.contentLength ?? 0
-            // Other methods may have changed something by now: their endpoints reserve memory before they do.
+            // Other methods may have changed data by now, so their endpoints reserve memory beforehand.
             if request.method == .get { try request.lease.require(length) }
             request.lease.settle(at: length)
             return response
@@ -187,12 +188,12 @@ package struct HTTPServer: Service {
 
     private func assign(_ channel: any Channel, to grant: Grant) async throws -> Bool {
         let assign: @Sendable () -> Bool = {
-            // A closed connection has no handlers, and needs no place.
+            // A closed connection has no handlers, and need not count against the limit.
             (try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self))?.assign(to: grant) ?? true
         }
         return channel.eventLoop.inEventLoop ? assign() : try await channel.eventLoop.submit(assign).get()
     }
 }
 
-/// Thrown after an answer to close its connection.
+/// Thrown after a response to close its connection.
 private struct ConnectionEnd: Error {}

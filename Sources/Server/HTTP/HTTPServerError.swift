@@ -1,6 +1,6 @@
 internal import Glibc
 
-/// An address on which a server can't listen; `description` states the address, the cause, and the remedy.
+/// A server cannot listen on its address. `description` gives the address, the cause and the fix.
 public struct HTTPServerError: Error, Hashable, Sendable, CustomStringConvertible {
     public var host: String
     public var port: Int

@@ -1,25 +1,25 @@
 internal import KVLimits
 
-/// The limits of one HTTP server. A request that exceeds one is answered with 413, 431 or 408, or its connection is
+/// The limits of one HTTP server. A request that exceeds a limit gets a 413, 431 or 408 response, or its connection is
 /// closed.
 public struct HTTPServerLimits: Hashable, Sendable {
-    /// A connection is closed after this time when its request does not arrive, or its client does not read the answer.
+    /// A connection is closed after this time if its request does not arrive, or its client does not read the response.
     public var idleTimeout: Duration
     /// A connection without further requests is closed after this time, if it is longer than `idleTimeout`.
     public var keepAlive: Duration
-    /// A body that takes longer than this plus one second per 64 KiB is answered with 408.
+    /// A request whose body takes longer than this plus one second per 64 KiB fails with 408.
     public var bodyTimeout: Duration
-    /// The longest header field in bytes.
+    /// The maximum length of one header field, in bytes.
     public var maximumHeaderFieldLength: Int
-    /// The length of all header fields together in bytes.
+    /// The maximum total length of the header fields, in bytes.
     public var maximumHeadersLength: Int
     public var maximumHeaderCount: Int
-    /// The limit of open connections; further ones wait in the operating system's backlog.
+    /// The maximum number of open connections. Additional ones wait in the listen backlog.
     public var maximumConnections: Int
-    /// How many bytes of a refused body are read and discarded before the connection is closed, so that the client sees
-    /// the answer.
+    /// How many bytes of a rejected body are read and discarded before the connection is closed, so that the client
+    /// receives the response.
     public var maximumDiscardedLength: Int
-    /// The memory for large responses in flight, in bytes; further ones are rejected with 503.
+    /// The memory limit for large responses in flight, in bytes. Beyond it, large responses are rejected with 503.
     public var maximumResponseBytes = MemoryBudget.defaultLimit
     /// The same for large request bodies.
     package var maximumRequestBytes = MemoryBudget.defaultLimit

@@ -3,7 +3,7 @@ package import HTTPTypes
 package import HummingbirdCore
 package import NIOCore
 
-/// JSON of `Codable` documents, for answers that are not on a hot path.
+/// JSON encoding and decoding of `Codable` documents, for responses that are not on a hot path.
 package enum JSON {
     /// Encodes with sorted keys, so that equal values have equal bytes.
     package static func encode(_ value: any Encodable) throws -> [UInt8] {

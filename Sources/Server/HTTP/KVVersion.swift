@@ -2,6 +2,6 @@
 public enum KVVersion {
     /// The version shown by `kv version`, `/version` and heartbeats.
     public static let current = "0.5.0"
-    /// Raised when an older client or peer could misunderstand an answer.
+    /// Incremented when an older client or peer could misinterpret a response.
     public static let httpProtocol = 1
 }

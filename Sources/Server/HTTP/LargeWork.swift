@@ -1,7 +1,7 @@
 /// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also runs the
 /// node's heartbeats and other clients.
 package enum LargeWork {
-    /// For fewer bytes, changing threads would cost more than it saves.
+    /// For fewer bytes, switching threads would cost more than it saves.
     package static let minimumBytes: Int = 64 << 10
 
     /// Runs `body` on the shared thread pool if it handles many bytes, and otherwise on the current thread.

@@ -2,10 +2,10 @@ internal import Dispatch
 internal import Glibc
 internal import NIOCore
 
-/// Answers clients whose connections the operating system has accepted, but the server has not when it closes its
-/// socket. They may have sent a request already, and without an answer could not know whether it was applied.
+/// Responds to the clients that are still in the listen backlog when the server closes its socket. They may already
+/// have sent a request, and without a response could not know whether it was applied.
 enum LastCalls {
-    /// How long all clients together may take to read that they must use another server.
+    /// The total time that these clients get to read the response, which directs them to another server.
     private static let timeout = TimeAmount.milliseconds(500)
     /// How long TCP handshakes in progress may take to complete.
     private static let handshakeMicroseconds: UInt32 = 100_000
@@ -14,7 +14,7 @@ enum LastCalls {
 
     private static let noSignal = CInt(MSG_NOSIGNAL)
 
-    /// Keeps the listening socket open after its channel closes, until the clients that wait there are answered.
+    /// Keeps the listening socket open after its channel closes, until the clients in its backlog have been handled.
     static func take(whenCloses channel: any Channel, _ common: ServerCommons) {
         let copy = channel.eventLoop.submit {
             try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
@@ -31,7 +31,7 @@ enum LastCalls {
     }
 
     /// Closing a listener resets connections that their clients already consider established. A listener that is bound
-    /// to a nonexistent interface refuses new connections, but completes those. This needs Linux 5.7.
+    /// to a nonexistent interface rejects new connections, but completes the pending ones. Requires Linux 5.7.
     private static func refuseNewConnections(_ listener: CInt) -> Bool {
         var interface = CInt.max
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
@@ -44,13 +44,13 @@ enum LastCalls {
             let client = accept(listener, nil, nil)
             if client < 0 {
                 if errno == EINTR || errno == ECONNABORTED { continue }
-                break  // the socket does not block, so no client is left
+                break  // the socket is non-blocking, so the backlog is empty
             }
             _ = fcntl(client, F_SETFD, FD_CLOEXEC)
             clients.append(client)
         }
         close(listener)
-        // On an encrypted connection nothing can be sent before the TLS handshake.
+        // With TLS, nothing can be sent before the handshake.
         if common.security.certificates == nil {
             let id = common.requestIDs.make()
             let document = Problem.shuttingDown.document(requestID: id)

@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// Runs a task's jobs on the event loop of its connection, so that serving a request costs no change of thread.
+/// Runs a task's jobs on the event loop of its connection, so that serving a request needs no thread switch.
 package final class LoopExecutor: TaskExecutor {
     private let loop: any EventLoop
 

@@ -1,9 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 
-/// Refuses requests that a page of another site could make a browser send. Such requests carry a foreign `Origin`, or a
-/// body type that an HTML form can have (CVE-2018-1098), or reach this server under a name of that site, which the site
-/// pointed here (CVE-2018-1099).
+/// Rejects requests that another site's page could make a browser send. Such requests have a foreign `Origin`, or a
+/// content type that an HTML form can send (CVE-2018-1098), or use a host name that the other site has pointed at this
+/// server (CVE-2018-1099).
 enum OriginGuard {
     /// - Throws: 403 or 415.
     static func check(_ request: RequestContext, _ hosts: AcceptedHosts) throws(Problem) {

@@ -2,7 +2,7 @@ package import HTTPTypes
 package import HummingbirdCore
 package import KVLimits
 
-/// An error as clients see it: `application/problem+json` (RFC 9457) with additional members.
+/// An error response: `application/problem+json` (RFC 9457) with additional fields.
 package struct Problem: Error, Sendable {
     /// The outcome of the requested write.
     package enum Outcome: String, Sendable {
@@ -13,16 +13,16 @@ package struct Problem: Error, Sendable {
     }
 
     package var status: HTTPResponse.Status
-    /// A stable identifier for programs, of `a-z0-9_`.
+    /// A stable, machine-readable identifier that consists of `a-z0-9_`.
     package var code: String
-    /// A sentence for a person; never contains a value.
+    /// A human-readable message. It never contains a stored value.
     package var detail: String
     package var outcome: Outcome?
     package var acked: Int?
     package var required: Int?
-    /// Fields that belong to this answer, such as `Allow` or `Retry-After`.
+    /// Headers specific to this response, such as `Allow` or `Retry-After`.
     package var headers: HTTPFields
-    /// The leader that decided the request.
+    /// The leader that executed the request.
     package var leader: String?
     /// Why a node is not ready, with the stable code of each message at the same index.
     package var reasons: (messages: [String], codes: [String])?
@@ -40,7 +40,7 @@ package struct Problem: Error, Sendable {
         self.headers = headers
     }
 
-    /// Writes the members without the braces, for documents that embed a problem.
+    /// Writes the fields without the enclosing braces, for documents that embed a problem.
     package func write(to json: inout JSONWriter, requestID: String?) {
         json.name("type")
         json.string("urn:kv:problem:\(code)")
@@ -105,7 +105,7 @@ extension Problem {
         Problem(.badRequest, code, detail)
     }
 
-    /// - Parameter hint: the remedy, as a clause that follows a semicolon.
+    /// - Parameter hint: the fix, as a clause that follows a semicolon.
     package static func malformedJSON(_ error: JSONError, hint: String? = nil) -> Problem {
         let hint = hint.map { "; \($0)" } ?? ""
         return Problem(.badRequest, "malformed_json", "invalid JSON body at \(error)\(hint)")

@@ -8,7 +8,7 @@ package import NIOCore
 package struct RequestContext {
     package let method: HTTPRequest.Method
     package let headers: HTTPFields
-    /// The name by which the client calls this server.
+    /// The host name that the client used for this server.
     let host: String?
     /// The path as it was sent, neither decoded nor normalised: `/kv//a%2Fb`.
     package let path: Substring
@@ -23,11 +23,11 @@ package struct RequestContext {
     package var streamOutlet: StreamOutlet? { StreamOutlet(channel) }
     /// The memory reserved for the response.
     package private(set) var lease: MemoryLease
-    /// The metrics of this server's answers.
+    /// This server's request metrics.
     package let metrics: RequestMetrics
-    /// The sender's rights, set before an endpoint sees the request.
+    /// The sender's permissions, set before an endpoint sees the request.
     package private(set) var grant = Grant.nothing
-    /// Whether the grant is still valid: tokens may be revoked while an answer is being sent.
+    /// Whether the grant is still valid. A token may be revoked while a response is being sent.
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
@@ -59,7 +59,7 @@ package struct RequestContext {
         body = BodyReader(request, limits: common.limits)
     }
 
-    /// Records the sender, whose shares of the budgets then pay for the body and the response.
+    /// Records the sender, and charges the body and the response to the sender's shares of the memory budgets.
     mutating func admit(_ grant: Grant, to route: Route, _ common: ServerCommons) {
         self.grant = grant
         if let reader = grant.reader { lease = MemoryLease(common.responses, reader: reader) }
@@ -72,15 +72,15 @@ package struct RequestContext {
         headers[.contentType].flatMap(mediaTypeName)
     }
 
-    /// - Throws: 405 that lists `methods` when this request's method is not among them.
+    /// - Throws: 405, listing `methods`, if this request's method is not among them.
     package func allow(_ methods: HTTPRequest.Method...) throws(Problem) {
         guard !methods.contains(method) else { return }
         throw .methodNotAllowed(methods.map(\.rawValue).joined(separator: ", "))
     }
 
-    /// Checks that the body is a complete value without a content coding. Storing a part as the whole would replace a
-    /// value by a fragment of it, and compressed bytes would go unnoticed until somebody reads them.
-    /// - Throws: 400 for a part (RFC 9110, 14.5), 415 for a content coding (RFC 9110, 8.4).
+    /// Checks that the body is a complete value without a content coding. Storing a partial body would replace a value
+    /// with a fragment of it, and compressed bytes would go unnoticed until a client reads them.
+    /// - Throws: 400 for a partial body (RFC 9110, 14.5), 415 for a content coding (RFC 9110, 8.4).
     func requirePlainBody() throws(Problem) {
         if headers[.contentRange] != nil {
             throw Problem(

@@ -1,26 +1,26 @@
 internal import HTTPTypes
 internal import NIOCore
 
-/// Finds the heads of requests in the bytes of a connection.
+/// Finds request heads in a connection's byte stream.
 ///
-/// Only syntax that all parsers interpret alike is accepted, without the deviations that RFC 9112 lets a server
-/// tolerate. So nobody can make this parser and the one behind it see different requests in the same bytes (request
-/// smuggling).
+/// To prevent request smuggling, it accepts only syntax that all parsers interpret alike, without the deviations that
+/// RFC 9112 lets a server tolerate. A client therefore cannot make this parser and the general parser see different
+/// requests in the same bytes.
 extension RequestHead {
     /// A complete head.
     struct Found {
         var head: RequestHead
         /// The length in bytes, including the empty line. A body of `head.contentLength` bytes follows.
         var length: Int
-        /// The head has nothing that needs further checks: no page's origin, no form, no repeated field.
+        /// Whether the head needs no further checks: it has no `Origin`, form content type or repeated field.
         var isPlain: Bool
     }
 
-    /// Whether this is a request, and where it ends, is left to the general parser.
+    /// The general parser must decide whether this is a request, and where it ends.
     struct Unclear: Error {}
 
-    /// The head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
-    /// - Throws: also when there are more than `maximumFields`, which the general parser answers.
+    /// The head at the beginning of `buffer`, or `nil` while it is incomplete. Costs one pass over the head.
+    /// - Throws: also if there are more than `maximumFields` fields, which the general parser then rejects.
     static func find(in buffer: ByteBuffer, maximumFields: Int) throws(Unclear) -> Found? {
         try buffer.withUnsafeReadableBytes { bytes throws(Unclear) in
             var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
@@ -48,7 +48,7 @@ private struct HeadReader {
             if line.isEmpty {
                 guard head.host != nil else { throw RequestHead.Unclear() }
                 if let id = head.requestID, !RequestIDs.isValid(id) { head.requestID = nil }
-                // Forms are refused.
+                // The general path rejects forms.
                 if head.method == .post, head.contentType ?? "application/json" != "application/json" {
                     isPlain = false
                 }
@@ -61,7 +61,7 @@ private struct HeadReader {
         return nil
     }
 
-    /// The next line without its end; `nil` while it is incomplete.
+    /// The next line without its terminator, or `nil` while it is incomplete.
     private mutating func line() throws(RequestHead.Unclear) -> Range<Int>? {
         let start = next
         var end = start
@@ -114,8 +114,7 @@ private struct HeadReader {
         if isAt(0, "HEAD ") { return (.head, 4) }
         if isAt(0, "DELETE ") { return (.delete, 6) }
         if isAt(0, "POST ") { return (.post, 4) }
-        // The first bytes of a method may be incomplete: they are treated as GET, so that the rest of the head is
-        // awaited.
+        // The method may still be incomplete. Treat it as GET, in order to wait for the rest of the head.
         guard bytes.count < 7, bytes.allSatisfy({ UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }) else {
             throw RequestHead.Unclear()
         }
@@ -152,14 +151,14 @@ private struct HeadReader {
         case 10 where isName(name, "connection"):
             if isName(value, "close") { head.ends = true } else { try demand(isName(value, "keep-alive")) }
         case 12 where isName(name, "content-type"):
-            // Most bodies have this type, for which no new string is allocated.
+            // Most bodies have this type, so avoid allocating a string for it.
             if isAt(value.lowerBound, "application/json"), value.count == 16, head.contentType == nil {
                 head.contentType = "application/json"
             } else {
                 take(value, &head.contentType)
             }
         case 12 where isName(name, "x-request-id"): take(value, &head.requestID)
-        // These fields lead to a refusal, which is left to the general path.
+        // The general path rejects requests with these fields.
         case 13 where isName(name, "content-range"), 16 where isName(name, "content-encoding"): isPlain = false
         case 13 where isName(name, "if-none-match"): take(value, &head.ifNoneMatch)
         case 13 where isName(name, "authorization"): take(value, &head.authorization)
@@ -196,7 +195,7 @@ private struct HeadReader {
         guard range.count == expected.utf8CodeUnitCount else { return false }
         let letters = expected.utf8Start
         for offset in 0..<range.count {
-            // Among the bytes that a line can contain, this bit only turns capitals into small letters, and leaves "-"
+            // For the bytes that a line can contain, setting this bit only lowercases letters, and leaves "-"
             // unchanged.
             guard bytes[range.lowerBound + offset] | 0x20 == letters[offset] else { return false }
         }

@@ -1,7 +1,7 @@
 package import HTTPTypes
 package import KVSecurity
 
-/// The parts of a request's head that resources use, collected in one pass.
+/// The parts of a request's head that endpoints use, collected in one pass.
 package struct RequestHead: Sendable {
     package let method: HTTPRequest.Method
     /// The path as it was sent, neither decoded nor normalised.
@@ -19,9 +19,9 @@ package struct RequestHead: Sendable {
     var authorization: String?
     /// The `KV-Cluster-ID` field; set by `find` only.
     var clusterID: UInt64?
-    /// The sender's rights.
+    /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
-    /// The client wants the connection to close after the answer. Set by `find` only.
+    /// The client wants the connection closed after the response. Set by `find` only.
     var ends = false
 
     package init(_ request: RequestContext) {

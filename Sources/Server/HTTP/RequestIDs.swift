@@ -1,12 +1,12 @@
 internal import Synchronization
 
-/// Generates ids for requests without one: a random prefix per process and a running number. They are short enough for
-/// a string without heap memory.
+/// Generates IDs for requests that have none: a random per-process prefix and a counter. They are short enough for a
+/// `String` to store without a heap allocation.
 final class RequestIDs: Sendable {
     private static let digits: StaticString = "0123456789abcdefghijklmnopqrstuvwxyz"
     private static let prefixLength = 7
 
-    /// The part before the running number.
+    /// The part before the counter.
     private let prefix: [UInt8]
     private let next = Atomic<UInt64>(1)
 
@@ -34,7 +34,7 @@ final class RequestIDs: Sendable {
         }
     }
 
-    /// Whether the id has 1 to 64 characters that need no escapes in logs, headers or documents.
+    /// Whether the ID has 1 to 64 characters, none of which needs escaping in logs, headers or documents.
     static func isValid(_ text: String) -> Bool {
         guard (1...64).contains(text.utf8.count) else { return false }
         return text.utf8.allSatisfy { byte in

@@ -5,9 +5,9 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Counts and times answers per class of route. The set of classes is fixed, so the number of labels is bounded.
+/// Counts and times requests per route class. The set of classes is fixed, so the number of labels is bounded.
 package final class RequestMetrics: Sendable {
-    /// The upper bounds of the histogram in microseconds.
+    /// The upper bounds of the histogram's buckets, in microseconds.
     private static let bounds: [UInt64] = [
         250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
         5_000_000,

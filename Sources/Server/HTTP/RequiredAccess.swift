@@ -1,16 +1,16 @@
 internal import HTTPTypes
 package import KVSecurity
 
-/// The rights that a route requires of a request's sender. The service also checks that the sender's grant covers the
-/// keys of the request.
+/// The permissions that a route requires of a request's sender. The service also checks that the sender's grant covers
+/// the keys of the request.
 package enum RequiredAccess: Hashable, Sendable {
-    /// No token is required. Probes of container platforms have none, and learn next to nothing.
+    /// No token is required. The probes of container platforms have none, and these routes reveal almost nothing.
     case nothing
-    /// The right to read; for methods that change something, these rights.
+    /// Read permission for GET and HEAD, and the given permission for other methods.
     case reading(orChanging: Grant.Rights)
     /// Admin permission for every method.
     case admin
-    /// The sender must be a process of the cluster; the endpoint checks which.
+    /// The sender must be one of the cluster's processes. The endpoint checks which one.
     case process
 
     /// - Throws: 403 when the grant is not sufficient.
@@ -27,7 +27,7 @@ package enum RequiredAccess: Hashable, Sendable {
 }
 
 extension Grant {
-    /// - Throws: 403 when this grant has fewer rights.
+    /// - Throws: 403 if this grant lacks the permission.
     fileprivate func check(_ needed: Rights) throws(Problem) {
         do { try require(needed) } catch { throw .forbidden(error.message) }
     }

@@ -5,9 +5,9 @@ internal import KVDocuments
 internal import KVSecurity
 internal import NIOCore
 
-/// The routes that both kinds of process have.
+/// The routes that both nodes and controllers serve.
 extension Route {
-    /// `/livez` shows that the process runs; it says nothing about the cluster.
+    /// `/livez` reports that the process is running, regardless of the cluster's state.
     package static let alive = get("/livez", access: .nothing) { _ in
         try JSON.response(StatusDocument(status: "alive"))
     }
@@ -16,7 +16,7 @@ extension Route {
         try JSON.response(VersionDocument(version: KVVersion.current, protocol: KVVersion.httpProtocol))
     }
 
-    /// What the sender of the request may do.
+    /// Returns the sender's permissions.
     package static let whoAmI = get("/whoami") { request in
         try JSON.response(
             GrantDocument(
@@ -24,7 +24,7 @@ extension Route {
                 prefix: String(decoding: request.grant.prefix, as: UTF8.self)))
     }
 
-    /// All calls of all servers, as an OpenAPI document.
+    /// The OpenAPI document, which describes every endpoint of every server.
     package static let description = get("/openapi.json") { _ in
         let file = kv_openapi_document()
         let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.count)

@@ -1,22 +1,22 @@
 internal import HTTPTypes
 package import HummingbirdCore
 
-/// Handles the requests for one path, or for all paths below one: the required rights, the label in the metrics, and
-/// the endpoint.
+/// Describes how to handle one path, or all paths with a prefix: the required permissions, the metrics label and the
+/// endpoint.
 package struct Route: Sendable {
-    /// A literal path such as `/keys`, or with a star at its end a prefix of paths, such as `/kv/*`.
+    /// A literal path such as `/keys`, or a prefix followed by an asterisk, such as `/kv/*`.
     private let pattern: StaticString
     private let isPrefix: Bool
     /// The `route` label in the metrics.
     package let label: String
     let access: RequiredAccess
     private let inputs: RouteInputs.Table
-    /// Answers the simple requests among these without a task.
+    /// Handles the route's simple requests without a task.
     let fastPath: (any FastPath)?
     let respond: @Sendable (RequestContext) async throws -> Response
 
-    /// - Parameter respond: an error that it throws becomes a problem document: a `Problem` itself, any other error a
-    ///   500.
+    /// - Parameter respond: an error that it throws becomes a problem document. A `Problem` is sent as is, and any
+    ///   other error as a 500.
     package init(
         _ pattern: StaticString, label: String, access: RequiredAccess, inputs: RouteInputs.Table = [.get: []],
         fastPath: (any FastPath)? = nil,
@@ -62,7 +62,7 @@ package struct Route: Sendable {
     }
 }
 
-/// All routes of a server. Paths are compared as they are sent: an endpoint decodes what it needs.
+/// All routes of a server. Paths are matched without decoding; each endpoint decodes the parts that it needs.
 package struct Routes: Sendable {
     private let all: [Route]
     /// The labels of the metrics, without duplicates.

@@ -1,7 +1,7 @@
 package import HTTPTypes
 internal import NIOCore
 
-/// The parts of a request that an endpoint honours. The server rejects the others before the endpoint runs.
+/// The parts of a request that an endpoint honours. The server rejects any other part before the endpoint runs.
 /// `QueryParameters` and `JSONScanner` do the same for query parameters and JSON fields.
 package struct RouteInputs: OptionSet, Sendable {
     /// The inputs of each method of a route; `GET` also stands for `HEAD`. The endpoint rejects unlisted methods.
@@ -46,7 +46,7 @@ package struct RouteInputs: OptionSet, Sendable {
         switch field.name.canonicalName {
         case "if-match" where contains(.ifMatch), "if-none-match" where contains(.ifNoneMatch): return
         case "last-event-id" where contains(.lastEventID): return
-        // `ClusterGuard` checks this one on every route and on both paths.
+        // `ClusterGuard` checks this header on every route, on both the fast and the general path.
         case "kv-cluster-id": return
         // Caches add these to reads, and the full response is a correct result for them (RFC 9110, 13.1 and 14.2).
         case "if-none-match" where isRead && field.value != "*": return

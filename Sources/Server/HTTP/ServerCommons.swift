@@ -34,14 +34,14 @@ final class ServerCommons: Sendable {
         readerConnections = ConnectionLimit(limits.maximumConnections)
     }
 
-    /// Adds the fields that every answer has.
+    /// Adds the headers that every response has.
     func complete(_ headers: inout HTTPFields, requestID: String) {
         headers.append(contentsOf: HTTPField.security)
         headers.append(HTTPField(name: .date, value: dates.value))
         headers.append(HTTPField(name: .requestID, value: requestID))
     }
 
-    /// A complete answer in its wire format, with the fields that every answer has.
+    /// A complete response in its wire format, with the headers that every response has.
     func bytes(of document: Document, requestID: String, isHead: Bool, ends: Bool) -> ByteBuffer {
         var encoder = DocumentEncoder(dates: dates)
         return encoder.encode(document, requestID: requestID, isHead: isHead, ends: ends)

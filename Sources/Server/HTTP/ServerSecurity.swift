@@ -2,22 +2,22 @@ internal import HTTPTypes
 public import KVSecurity
 internal import NIOCore
 
-/// Encryption and access control of an HTTP server.
+/// The TLS and access control settings of an HTTP server.
 public struct ServerSecurity: Sendable {
-    /// The certificates for encrypted connections; `nil` for plain ones.
+    /// The TLS certificates, or `nil` for plain HTTP.
     public let certificates: ClusterCertificates?
-    /// The access control; `nil` permits everything to everybody.
+    /// The access control, or `nil` to permit every request.
     public let access: AccessControl?
     package let audit = AuditTrail()
 
-    /// - Parameter access: the access control of a server without encryption.
+    /// - Parameter access: the access control of a server without TLS.
     package init(access: AccessControl? = nil) {
         certificates = nil
         self.access = access
     }
 
-    /// The security of the process `name` of a cluster.
-    /// - Parameter folder: the folder that `kv security init` created; `nil` has the same effect as `none`.
+    /// Loads the security settings of the cluster process `name`.
+    /// - Parameter folder: the directory that `kv security init` created; `nil` has the same effect as `none`.
     /// - Throws: `SecurityError`
     public init(folder: String?, name: String) throws(SecurityError) {
         certificates = try folder.map { folder throws(SecurityError) in
@@ -26,15 +26,15 @@ public struct ServerSecurity: Sendable {
         access = try folder.map { folder throws(SecurityError) in try AccessControl(path: "\(folder)/tokens.json") }
     }
 
-    /// No encryption and no access control: for loopback, and for networks where every machine is trusted.
+    /// No TLS and no access control, for loopback and for networks where every machine is trusted.
     public static let none = ServerSecurity()
 
     /// The scheme of the server's URLs.
     public var scheme: String { certificates == nil ? "http" : "https" }
 
-    /// Determines the rights of a request's sender.
-    /// - Throws: 401 when the sender does not identify itself, 403 when it lacks the required rights, 429 after many
-    ///   wrong tokens.
+    /// Authenticates a request's sender, and checks and returns its permissions.
+    /// - Throws: 401 if the sender is not authenticated, 403 if it lacks the required permissions, 429 after many
+    ///   invalid tokens.
     func admit(
         _ request: RequestContext, _ required: RequiredAccess, over channel: any Channel
     ) async throws -> Grant {
@@ -45,8 +45,8 @@ public struct ServerSecurity: Sendable {
         return grant
     }
 
-    /// Determines the sender's rights for a request on the fast path; `nil` when the general path must answer with an
-    /// error.
+    /// Determines the sender's permissions for a request on the fast path. Returns `nil` if the general path must
+    /// respond with an error.
     func admit(_ head: RequestHead, _ required: RequiredAccess) -> Grant? {
         guard let access else { return .everything }
         guard let field = head.authorization, let grant = access.grantIfRight(authorization: field) else { return nil }
@@ -76,7 +76,7 @@ public struct ServerSecurity: Sendable {
         }
     }
 
-    /// An answer that makes browsers ask for name and password; the password is the token.
+    /// A response that makes browsers prompt for a user name and password. The password is the token.
     private static func unauthorized(_ detail: String) -> Problem {
         Problem(
             .unauthorized, "unauthorized", detail, outcome: .notApplied,

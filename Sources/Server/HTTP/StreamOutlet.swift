@@ -1,6 +1,7 @@
 package import NIOCore
 
-/// Writes to a connection's open event stream without its task, and past the handlers that only pass a body on.
+/// Writes to a connection's open event stream without involving its task, and bypasses the handlers that only forward a
+/// body.
 package struct StreamOutlet: Sendable {
     private let connection: NIOLoopBound<ConnectionGuard>
 

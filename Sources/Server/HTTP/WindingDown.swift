@@ -1,7 +1,7 @@
 internal import Synchronization
 
-/// Whether a server is about to close: every answer then closes its connection, so that clients have none left when it
-/// does.
+/// Tracks whether a server is about to close. Every response then closes its connection, so that clients have no open
+/// connections left when the server closes.
 final class WindingDown: Sendable {
     private let isBegun = Atomic<Bool>(false)
     private let sockets = Atomic(0)

@@ -7,7 +7,7 @@ package final class ConnectionLimit: Sendable {
 
     package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
 
-    /// Returns `nil` at the limit.
+    /// Returns `nil` if the limit has been reached.
     package func takePlace(for reader: String) -> Place? {
         let isAdmitted = shares.locked { shares in
             guard shares.admits(reader) else { return false }

@@ -1,7 +1,7 @@
 package import KVSecurity
 
-/// Tracks the use of a pool, and keeps read-only tokens from using it up: one of them gets half of the pool, and all
-/// of them together three quarters.
+/// Tracks the use of a pool, and keeps read-only tokens from exhausting it. One such token may use half of the pool,
+/// and all of them together three quarters.
 ///
 /// A `reader` is the name of a read-only token, or `nil` for any other client.
 package struct Shares: Sendable {
@@ -13,7 +13,7 @@ package struct Shares: Sendable {
     package init(limit: Int) { self.limit = limit }
 
     /// Whether the client may take more. The last amount may exceed a share, so a request of any size fits.
-    /// - Parameter own: what the same request already holds.
+    /// - Parameter own: the amount that the same request already holds.
     package func admits(_ reader: String?, holding own: Int = 0) -> Bool {
         let readersLimit = limit - limit / 4
         guard let reader else { return total - max(0, readersTotal - readersLimit) - own < limit }

@@ -9,9 +9,9 @@ import KVSecurity
 import KVStorage
 import Logging
 
-/// Handles a changed backend in a node's configuration when the data cannot be converted: the node begins with an empty
-/// backend, in the same folder, and gets its data from the other replicas while the cluster serves. The folder's old
-/// content is set aside and can be restored.
+/// Handles a change of backend in a node's configuration when the data cannot be converted. The node starts with an
+/// empty backend in the same directory, and resyncs from the other replicas while the cluster keeps serving. The
+/// directory's old content is moved aside and can be restored.
 struct BackendReplacement {
     private static let interval = Duration.milliseconds(500)
 
@@ -26,15 +26,15 @@ struct BackendReplacement {
             configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
     }
 
-    /// Does nothing unless the folder holds another backend's data, or is being set aside. Otherwise it first waits,
-    /// without a timeout, until the other replicas can do without that data.
-    /// - Throws: `StorageError` when the folder is in use or was converted, the new engine can't be opened here, or the
-    ///   old data can't be moved; `CancellationError`.
+    /// Does nothing unless the directory holds another backend's data, or its data is being moved aside. Otherwise it
+    /// first waits, without a timeout, until the other replicas no longer need that data.
+    /// - Throws: `StorageError` if the directory is in use or was converted, the new backend cannot be opened here, or
+    ///   the old data cannot be moved; `CancellationError`.
     func prepare() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
         let old = try setup.otherBackend()?.name
-        // An earlier process may have moved half of the data. Opening the folder would then move the rest, whatever the
-        // type is now.
+        // An earlier process may have moved only part of the data. Opening the directory would then move the rest,
+        // regardless of the configured type.
         let isInterrupted = try DataFolder.isBeingSetAside(path)
         guard isInterrupted || old != nil else { return }
         logger.notice(
@@ -46,7 +46,7 @@ struct BackendReplacement {
                 "kv.node": "\(configuration.name)", "found": "\(old ?? "none")", "configured": "\(type)",
                 "half": "\(isInterrupted)",
             ])
-        // A folder that can't be set aside is refused now, not after a possibly endless wait.
+        // If the data cannot be moved aside, fail now rather than after a possibly endless wait.
         let claim = try DataFolder.claim(path)
         try tryEngine()
         if !isInterrupted { try setup.requireRoomAfterSettingAside() }
@@ -73,8 +73,8 @@ struct BackendReplacement {
         }
     }
 
-    /// Waits until there has been no obstacle for so long that the controller's earlier knowledge has expired: nodes
-    /// that are restarted together must not take each other for up.
+    /// Waits until there has been no obstacle for long enough that the controller's earlier information has expired.
+    /// Otherwise nodes that are restarted together could each assume that the other nodes are still up.
     private func awaitOthers() async throws {
         try await awaitOthers(tell: tell) { try await Task.sleep(for: BackendReplacement.interval) }
     }
@@ -98,8 +98,8 @@ struct BackendReplacement {
 
     private struct TimedOut: Error {}
 
-    /// Whether the other replicas can do without this node's data, and have been able to for long enough.
-    /// - Parameter timeout: how long to wait for them, beyond that.
+    /// Whether the other replicas no longer need this node's data, and that has been true for `clearance`.
+    /// - Parameter timeout: how long to wait for them, in addition to `clearance`.
     func othersAreComplete(within timeout: Duration) async throws -> Bool {
         let deadline = ContinuousClock.now + clearance + timeout
         do {
@@ -148,7 +148,7 @@ struct BackendReplacement {
             metadata: ["kv.node": "\(configuration.name)", "reason": "\(reason)"])
     }
 
-    /// Why the node can't give up its data yet, as the controller judges it; `nil` when it can.
+    /// The controller's reason why the node cannot give up its data yet, or `nil` if it can.
     private func obstacle(_ transport: Transport, _ addresses: [ServerAddress], _ clusterID: UInt64?) async -> String? {
         let target = "/nodes/\(configuration.name.percentEncoded)/dispensable"
         // An old address may now belong to another cluster that has a node of the same name.

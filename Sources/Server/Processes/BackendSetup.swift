@@ -4,14 +4,14 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Opens the backend of a process that starts. If the data belongs to a backend other than the configured one, it opens
-/// that one, and prepares the conversion.
+/// Opens a process's backend at startup. If the data belongs to a backend other than the configured one, it opens that
+/// backend and prepares the conversion.
 struct BackendSetup: Sendable {
-    /// A type of backend with its options.
+    /// A backend type and its options.
     struct Selection: Sendable {
         var type: String
         var options: [String: OptionValue]
-        /// See `FolderMarker`. It tells plugins apart.
+        /// Distinguishes plugins from each other. See `FolderMarker`.
         var marker: String
 
         var name: String { String(marker.trimmingPrefix("plugin:")) }
@@ -46,7 +46,7 @@ struct BackendSetup: Sendable {
         }
     }
 
-    /// The backend that owns the directory, unless it is the configured one or its data is being set aside.
+    /// The backend that owns the directory, unless it is the configured one or its data is being moved aside.
     func otherBackend() throws(StorageError) -> Selection? {
         let path = configuration.path
         guard let type = try DataFolder.occupant(of: path), try !DataFolder.isBeingSetAside(path) else { return nil }
@@ -60,17 +60,17 @@ struct BackendSetup: Sendable {
         Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
     }
 
-    /// The files of the backend at the top of the data directory.
+    /// The backend's files at the top level of the data directory.
     func storedFiles() throws(StorageError) -> BackendFiles {
         let path = DataFolder.place(of: configuration.path)
-        // An unreadable marker may be the very corruption for which the data is set aside.
+        // An unreadable marker may be part of the corruption for which the data is being moved aside.
         if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: engines) }
         guard let type = try DataFolder.occupant(of: path) else { return .unknown }
         let isStaged = try DataFolder.backendPath(of: path) != path
         return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: engines)
     }
 
-    /// Checks that the configured backend can start beside the entries that `setAside` would leave.
+    /// Checks that the configured backend can start alongside the entries that `setAside` would leave.
     func requireRoomAfterSettingAside() throws(StorageError) {
         try ForeignEntries(in: configuration.path, besides: storedFiles())
             .requireRoom(for: BackendRegistry.files(marker: configured().marker, in: engines))
@@ -79,7 +79,7 @@ struct BackendSetup: Sendable {
     /// See `DataFolder.setAside`.
     func setAside() throws(StorageError) -> String { try DataFolder.setAside(configuration.path, files: storedFiles()) }
 
-    /// True if that is unknown before the backend is opened.
+    /// Returns `true` if durability is unknown until the backend is opened.
     private func isDurable(_ selection: Selection) throws(StorageError) -> Bool {
         let factory = try BackendRegistry.factory(type: selection.type, in: engines)
         let description = try factory.describe(selection.options)
@@ -134,7 +134,8 @@ struct BackendSetup: Sendable {
             settings: settings)
     }
 
-    /// With mistyped options, the node would take its data for lost, and give up its identity.
+    /// Rejects changed options that point to an empty store. With mistyped options, the node would otherwise conclude
+    /// that its data is lost, and give up its identity.
     private func requireSameStore(_ backend: any StorageBackend, as wanted: Selection) throws(StorageError) {
         let earlier: [String: OptionValue] = saved.options(type: wanted.type, marker: wanted.marker)
         guard backend.capabilities.durable, !earlier.isEmpty, earlier != wanted.options else { return }
@@ -146,8 +147,8 @@ struct BackendSetup: Sendable {
                 + "data, use `kv backend convert`. If the previous store is lost, \(StorageError.rebuildAdvice)")
     }
 
-    /// A node that has run only checks the owner. A claim would tie a store that has been emptied to data that the node
-    /// is about to give up, and its checkpoint names the directory anyway.
+    /// A node that has run before only checks the owner. A claim would tie a wiped store to data that the node is about
+    /// to give up, and its checkpoint identifies the directory anyway.
     private func claim(_ backend: any StorageBackend, for folder: DataFolder, hasRun: Bool, isController: Bool)
         throws(StorageError)
     {
@@ -161,7 +162,8 @@ struct BackendSetup: Sendable {
                 }
             }
         } catch {
-            // Such a directory has to open as before. Its own data shows how bad the fault is.
+            // A previously used directory must still open despite these errors. Its data will show how severe the fault
+            // is.
             guard hasRun, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
             logger.warning("failed to check or record the owner of the store", metadata: ["error": "\(error)"])
         }

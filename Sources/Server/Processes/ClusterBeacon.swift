@@ -5,12 +5,12 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Copies a node's heartbeats to the nodes that might otherwise not learn that the cluster exists.
+/// Sends copies of a node's heartbeats to the nodes that might otherwise not learn that the cluster exists.
 ///
-/// An empty node that receives one creates no second cluster, and tells the founder, which the cluster may be unable to
-/// reach. A dropped node that has kept its data stops serving.
+/// An empty node that receives one does not create a second cluster, and notifies the founder, which the cluster may be
+/// unable to reach. A dropped node that has kept its data stops serving.
 final class ClusterBeacon: ControllerLink {
-    /// With the timeout of a heartbeat, these limit the number of pending copies.
+    /// Together with the heartbeat timeout, these limit the number of copies in flight.
     private static let interval = Duration.milliseconds(400)
     private static let maximumReceivers = 8
 
@@ -50,9 +50,10 @@ final class ClusterBeacon: ControllerLink {
     private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {
         let status: SystemStatus = base.directory.status
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
-        // Every member contacts the dropped nodes, because those believe only the members of their old maps.
+        // Every member contacts the dropped nodes, because a dropped node trusts only the members of its old map.
         let dropped: [NodeInfo] = map.dropped ?? []
-        // The configuration of the nodes that are down does not list a joined node that runs the controller.
+        // A joined node that runs the controller also contacts the nodes that are down, because their configuration
+        // does not list it.
         guard heartbeat.ticket != nil, status.term != nil else { return dropped }
         return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
     }

@@ -16,7 +16,7 @@ package struct ControllerProcess {
     let logger: Logger
     let engines: [BackendFactory]
 
-    /// - Parameter engines: those that the configuration may name.
+    /// - Parameter engines: the backends that the configuration may name.
     /// - Throws: if the configuration has no separate controller.
     package init(cluster: ClusterConfiguration, engines: [BackendFactory] = BackendRegistry.standard) throws {
         guard let configuration = cluster.controller else {
@@ -28,13 +28,13 @@ package struct ControllerProcess {
         logger = ProcessLog.logger(configuration.log)
     }
 
-    /// Serves until the process is told to stop.
-    /// - Throws: the reason why it can't start, for people: `StorageError`, `HTTPServerError`.
+    /// Serves until the process is requested to stop.
+    /// - Throws: a `StorageError` or `HTTPServerError` with a human-readable reason why it cannot start.
     package func run(stopOnEndOfInput: Bool) async throws {
         do {
             try await start(stopOnEndOfInput: stopOnEndOfInput)
         } catch let error as StorageError where error.code == .damaged {
-            // The engine's own advice is meant for nodes. The nodes know everything that the folder contained.
+            // The backend's own advice is meant for nodes. The nodes have all the information that this directory held.
             throw StorageError(
                 .damaged,
                 """

@@ -3,8 +3,8 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Decides when a node with a corrupt backend gives up its data and rebuilds from its peers: only after the controller
-/// has confirmed that they are complete.
+/// Decides when a node with a corrupt backend moves its data aside and rebuilds from its peers: only after the
+/// controller has confirmed that their replicas are complete.
 struct CorruptionRecovery {
     /// The node has stopped, and its data can be quarantined.
     struct Rebuild: Error {
@@ -44,8 +44,8 @@ struct CorruptionRecovery {
         return try marker.crashes() > 0 ? "it crashed during a write" : nil
     }
 
-    /// Acts on an earlier process's finding before the backend is opened, which may no longer be possible. Waits only
-    /// briefly, because the peers may need this node.
+    /// Acts on corruption that an earlier process found, before opening the backend, which may no longer be possible.
+    /// Waits only briefly, because the peers may need this node.
     /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
     func resume() async throws {
         guard let reason = try earlierFinding() else { return }
@@ -70,8 +70,8 @@ struct CorruptionRecovery {
         }
     }
 
-    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node serves what it can
-    /// until its peers are complete, and is stopped then.
+    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as far
+    /// as it can until its peers are complete, and is then stopped.
     /// - Parameter leave: hands the node's work to its peers before it is stopped.
     /// - Throws: `Rebuild`, or the errors of `node`.
     func supervise(
@@ -91,11 +91,11 @@ struct CorruptionRecovery {
             running.cancel()
         }
         watching.cancel()
-        // Stopping usually fails too in this case, because the backend can't take the last flush.
+        // Stopping usually fails too in this case, because the final flush to the backend fails.
         if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
         if canRebuild, let reason = backend.finding { quarantine.record(reason) }
         try outcome.get()
-        // A clean stop has flushed the whole journal, including the writes that crashed.
+        // A clean stop has flushed the whole journal, including the writes during which the process had crashed.
         try marker.resetCrashes()
     }
 

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// The data that a node starts with is damaged: a part of it was changed, cut off or lost.
+/// The data that a node starts with is corrupt: part of it was changed, truncated or lost.
 struct DamagedData: Error {
     let error: StorageError
 
-    /// Runs a step of a node's start.
-    /// - Throws: `DamagedData` instead of an error that says so; any other error of `step`.
+    /// Runs a step of a node's startup.
+    /// - Throws: `DamagedData` in place of a `.damaged` storage error; any other error from `step`.
     static func naming<Result>(_ step: () async throws -> Result) async throws -> Result {
         do {
             return try await step()

@@ -3,14 +3,14 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Moves corrupt data out of the way, and limits how many such copies a data directory keeps: each is as large as the
-/// node's data, so repeated incidents would fill the disk.
+/// Moves corrupt data aside, and limits how many quarantined copies a data directory keeps. Each copy is as large as
+/// the node's data, so repeated incidents would fill the disk.
 struct DataQuarantine {
     static let maximumCopies = 3
 
     let path: String
     let logger: Logger
-    /// The entries of the directory that are the backend's.
+    /// The directory entries that belong to the backend.
     var files: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
 
     /// Remembers the finding across restarts. A failure is only logged, because the rebuild does not depend on it.

@@ -2,9 +2,9 @@ package import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A node's request to leave its cluster, which its heartbeats repeat while a caller waits for the outcome.
+/// A node's request to leave its cluster. Its heartbeats repeat the request while a caller waits for the outcome.
 ///
-/// A heartbeat needs no admin token, and can speak only for its own node.
+/// A heartbeat needs no admin token, and can act only for its own node.
 package final class DepartureRequest: HeartbeatContributor {
     private struct State {
         var callers: Int = 0
@@ -21,7 +21,7 @@ package final class DepartureRequest: HeartbeatContributor {
     /// The controller's latest response.
     package var progress: Departure { state.locked { $0.progress } }
 
-    /// Each call needs one of `end`.
+    /// Each call must be balanced by a call to `end`.
     package func begin() {
         state.locked { state in
             if state.callers == 0 { state = State() }
@@ -29,7 +29,7 @@ package final class DepartureRequest: HeartbeatContributor {
         }
     }
 
-    /// A drain that has started continues.
+    /// Does not cancel a drain that has started.
     package func end() { state.locked { $0.callers -= 1 } }
 
     func fill(_ heartbeat: inout Heartbeat) {

@@ -2,11 +2,11 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Opens the storage engine of a process that starts.
+/// Opens a process's backend at startup.
 enum EngineOpening {
-    /// Opens the engine. On a full disk it uses up the folder's reserved space. While another program, such as a
-    /// forgotten `sqlite3` shell, has a transaction open in the engine's files, it retries every second.
-    /// - Throws: the engine's errors except `.inUse`.
+    /// Opens the backend. If the disk is full, it uses the data directory's reserved space. While another process, such
+    /// as a forgotten `sqlite3` shell, has a transaction open on the backend's files, it retries every second.
+    /// - Throws: the backend's errors, except `.inUse`.
     static func open(
         in folder: DataFolder, logger: Logger, with open: (_ path: String) throws(StorageError) -> any StorageBackend
     ) async throws -> any StorageBackend {

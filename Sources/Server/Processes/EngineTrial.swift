@@ -1,14 +1,15 @@
 import FoundationEssentials
 import KVProtocols
 
-/// Opens an engine without risk to existing data: problems with its options, its library or the file system show up
-/// while the previous engine's data is still in place.
+/// Tests a backend without risk to existing data, so that problems with its options, its library or the file system
+/// appear while the previous backend's data is still in place.
 enum EngineTrial {
     static let name = "trial"
 
-    /// Opens the engine in a temporary folder in `.kv`, passes it to `check`, and removes the folder in any case. The
-    /// lock of `folder` is held.
-    /// - Throws: the errors of `open`, `check` and closing the engine, in this order, after the folder is removed.
+    /// Opens the backend in a temporary directory in `.kv`, passes it to `check`, and always removes that directory.
+    /// The caller holds the lock on `folder`.
+    /// - Throws: the first error from `open`, `check` or closing the backend, in this order, after the directory is
+    ///   removed.
     static func run(
         in folder: String, open: (_ path: String) throws(StorageError) -> any StorageBackend,
         check: (any StorageBackend) throws(StorageError) -> Void

@@ -1,2 +1,2 @@
-// The CLI shares the terminal, threads and files with the servers that it runs.
+// The CLI shares its terminal, thread and file utilities with the servers that it runs.
 @_exported import KVSystem

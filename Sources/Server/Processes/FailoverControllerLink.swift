@@ -5,7 +5,8 @@ import KVProtocols
 /// Sends each heartbeat to the presumed controller, and to the other candidates if that one fails or is slow.
 struct FailoverControllerLink: ControllerLink {
     private static let tick = Duration.milliseconds(100)
-    /// While a candidate hangs, the others are retried at this interval, because one of them may have taken over.
+    /// While a candidate hangs, the other candidates are retried at this interval, because one of them may have taken
+    /// over.
     private static let ticksPerRetry = 5
     /// No attempt begins after this many ticks, so that the next heartbeat can carry fresh data.
     private static let lastTick = 20

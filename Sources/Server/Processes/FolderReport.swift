@@ -4,21 +4,21 @@ import KVStorage
 import KVSystem
 import Logging
 
-/// Reports where a process keeps its data, and whether there was any. A relative path is relative to the working
-/// directory: elsewhere the same command creates a new cluster, which is just as healthy but has no keys.
+/// Reports where a process keeps its data, and whether there was any. A relative path depends on the working directory,
+/// so running the same command elsewhere creates a new cluster, which is just as healthy but has no keys.
 package struct FolderReport {
     let path: String
     let isNew: Bool
 
     init(_ folder: DataFolder) { (path, isNew) = (folder.path, folder.isNew) }
 
-    /// Examines a folder before any process has opened it.
+    /// Examines a data directory before any process has opened it.
     init(path: String) {
         self.path = DataFolder.place(of: path)
         do {
             isNew = try DataFolder.occupant(of: path) == nil
         } catch {
-            // The folder has some content; the process that opens it will report any problem.
+            // The directory is not empty. The process that opens it will report any problem.
             isNew = false
         }
     }
@@ -33,7 +33,7 @@ package struct FolderReport {
             metadata: ["folder": "\(path)"])
     }
 
-    /// The lines that `kv up` prints about the folders of a cluster before it starts anything.
+    /// The lines that `kv up` prints about a cluster's data directories before it starts anything.
     package static func lines(of cluster: ClusterConfiguration) -> [String] {
         let controller = cluster.controller.map { [("controller", $0.backend)] } ?? []
         let places = controller + cluster.nodes.map { ($0.name, $0.backend) }

@@ -16,9 +16,9 @@ import NIOSSL
 
 /// Sends heartbeats as JSON over HTTP.
 struct HTTPControllerLink: ControllerLink {
-    /// The timeout of a heartbeat; the next one comes soon.
+    /// The timeout of a heartbeat. It is short, because the next heartbeat follows soon.
     static let timeout = TimeAmount.seconds(2)
-    /// An answer holds at most one cluster map.
+    /// A response holds at most one cluster map.
     static let maximumAnswerLength = 16 << 20
 
     /// `http` or `https`.
@@ -101,14 +101,14 @@ struct HTTPControllerLink: ControllerLink {
     }
 }
 
-/// Why a heartbeat had no answer.
+/// Why a heartbeat got no valid response.
 struct ControllerLinkError: Error, CustomStringConvertible {
     var address: String
     var reason: String
 
     var description: String { "\(address): \(reason)" }
 
-    /// The reason in words for people, as those of the library are for its authors.
+    /// The reason in terms that an operator understands. The HTTP library's own descriptions are meant for its authors.
     static func reason(of error: any Error) -> String {
         if error is NIOTooManyBytesError { return "the response exceeds the maximum size of a cluster map" }
         let silence = Silence(error)

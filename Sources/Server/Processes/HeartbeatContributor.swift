@@ -32,8 +32,8 @@ struct ContributingLink: ControllerLink {
     }
 }
 
-/// Reports a corrupt backend. The controller then shows it, and does not count this node as a complete replica when
-/// another node asks whether it may give up its own data.
+/// Reports a corrupt backend. The controller then shows the problem, and does not count this node as a complete replica
+/// when it decides whether another node may give up its data.
 extension MonitoredBackend: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
         if let report = heartbeat.corruption { note(report) }
@@ -45,7 +45,7 @@ extension MonitoredBackend: HeartbeatContributor {
     }
 }
 
-/// Reports conversions and compactions, and passes on the controller's requests for compaction.
+/// Reports conversions and compactions, and forwards the controller's compaction requests.
 struct BackendChangeReport: HeartbeatContributor {
     let changer: BackendChanger
 

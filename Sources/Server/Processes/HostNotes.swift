@@ -4,10 +4,10 @@ import KVSecurity
 import Logging
 import NIOCore
 
-/// Problems of a process's machine and files, for the notes of the status. They do not degrade a node, because it can
-/// still store and replicate data.
+/// Problems with a process's machine and files, which appear as notes in the status. They do not degrade a node,
+/// because it can still store and replicate data.
 struct HostNotes: HeartbeatContributor {
-    /// How long after the last lost log line its note stays.
+    /// How long the note about lost log lines remains after the latest loss.
     private static let lossLifetime = Duration.seconds(3_600)
     /// In bytes. It keeps a long path from making the controller reject the heartbeat.
     private static let maximumLength = 1_000
@@ -26,7 +26,7 @@ struct HostNotes: HeartbeatContributor {
         for note in [loopbackNote, addressNote].compactMap(\.self) { logger.warning("this process \(note)") }
     }
 
-    /// Each continues a sentence that begins with the process's name.
+    /// Each note continues a sentence that begins with the process's name.
     var all: [String] {
         [loopbackNote, certificates?.problem, addressNote, lossNote].compactMap { note in
             note.map { String(decoding: $0.utf8.prefix(Self.maximumLength), as: UTF8.self) }

@@ -4,8 +4,8 @@ package import KVProtocols
 import KVSystem
 import Synchronization
 
-/// What a node knows about peers that its configuration file need not list. Unlike the cluster map, this is readable
-/// while the backend is corrupt or being replaced.
+/// Stores the addresses of peers that a node's configuration file need not list. Unlike the cluster map, this is
+/// readable while the backend is corrupt or being replaced.
 package final class KnownPeers: Sendable {
     private let directory: String
     /// One control address per line. The file exists once the cluster has had unlisted nodes, or after `kv rejoin`.
@@ -22,7 +22,7 @@ package final class KnownPeers: Sendable {
 
     var exist: Bool { saved.locked { $0 != nil } }
 
-    /// Those of the latest map, or else those from the time of joining.
+    /// The control addresses from the latest map, or else from the time of joining.
     func controlAddresses() throws(StorageError) -> [String] {
         let lines = saved.locked { $0 }?.split(separator: "\n") ?? []
         let addresses = lines.compactMap { NetworkAddress(String($0))?.description }
@@ -30,7 +30,7 @@ package final class KnownPeers: Sendable {
         return try Enrollment.read(in: directory)?.controllers ?? []
     }
 
-    /// Writes only if the map has other nodes than `configured`, and the addresses have changed.
+    /// Writes only if the map has nodes that are not in `configured`, and the addresses have changed.
     func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
         try save(map.controllerAddresses)

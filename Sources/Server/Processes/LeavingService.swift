@@ -3,7 +3,7 @@ import Logging
 import ServiceLifecycle
 import UnixSignals
 
-/// Waits until the process is told to stop, then does the work that needs everything else to be running.
+/// Waits until graceful shutdown begins, and then does the work that needs all other services to be running.
 struct LeavingService: Service {
     let work: @Sendable () async -> Void
 
@@ -13,13 +13,14 @@ struct LeavingService: Service {
     }
 }
 
-/// A second signal ends the process without a clean stop. The next start finds the acknowledged writes in the journal.
+/// A second signal makes the process exit without a clean shutdown. The next start recovers the acknowledged writes
+/// from the journal.
 enum SecondSignal {
-    /// Signals this soon after the first one were sent together with it: by a supervisor to the whole group and by
-    /// `kv up`.
+    /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
+    /// process group, and `kv up` signals the process too.
     private static let sameStop = Duration.milliseconds(250)
 
-    /// Ends the process at the second signal; returns when the task is cancelled.
+    /// Exits the process on the second signal. Returns when the task is cancelled.
     static func watch(_ logger: Logger) async {
         var first: ContinuousClock.Instant?
         for await signal in await UnixSignalsSequence(trapping: .sigterm, .sigint) {

@@ -3,9 +3,10 @@ import KVConfiguration
 import KVSystem
 import Logging
 
-/// Writes the log to standard error on a thread of its own, so that a reader that stalls cannot stop a server.
+/// Writes the log to standard error on a dedicated thread, so that a stalled reader cannot block a server.
 ///
-/// Callers wait briefly for their lines, so a log that keeps up has them even if the process is killed next.
+/// Callers wait briefly for their lines to be written, so a log that keeps up has them even if the process is killed
+/// right afterwards.
 final class LogWriter: Sendable {
     static let standard = LogWriter()
 
@@ -14,9 +15,9 @@ final class LogWriter: Sendable {
         let latest: ContinuousClock.Instant
     }
 
-    /// In bytes. The thread holds at most as many again.
+    /// In bytes. The thread holds at most the same amount in addition.
     private static let capacity = 4 << 20
-    /// All callers together wait for this long in each `period`.
+    /// The total time that all callers may spend waiting in each `period`.
     private static let allowance = Duration.milliseconds(100)
     private static let period = Duration.seconds(2)
     private static let exitMilliseconds = 1_000
@@ -25,10 +26,10 @@ final class LogWriter: Sendable {
         var buffer = LogBuffer(capacity: LogWriter.capacity)
         var format = LogConfiguration.Format.text
         var hasThread = false
-        /// The batches that the thread has taken from the buffer, and that it has written.
+        /// The numbers of batches that the thread has taken from the buffer, and that it has written.
         var taken = 0
         var finished = 0
-        /// Set from a wait that timed out until the thread has caught up.
+        /// Set when a wait times out, until the thread has caught up.
         var isBehind = false
         var waited = Duration.zero
         var periodEnd = ContinuousClock.now
@@ -51,7 +52,7 @@ final class LogWriter: Sendable {
     /// The lines that were dropped or could not be written since the process started.
     var loss: Loss? { state.look { $0.loss } }
 
-    /// - Parameter format: that of the line, for the line that reports a loss.
+    /// - Parameter format: the line's format, which is also used for the line that reports a loss.
     func write(_ line: [UInt8], isAudit: Bool, format: LogConfiguration.Format) {
         let began = ContinuousClock.now
         let (batch, patience): (Int, Duration) = state.update { state in
@@ -69,7 +70,7 @@ final class LogWriter: Sendable {
         }
     }
 
-    /// If the system has no thread to spare, the lines stay in the buffer, and the next one tries again.
+    /// If the system cannot start a thread, the lines stay in the buffer, and the next write tries again.
     private func startThread() -> Bool {
         do { try WorkerThread.detach("kv-log") { [self] in run() } } catch { return false }
         atexit { LogWriter.standard.flush() }
@@ -86,7 +87,7 @@ final class LogWriter: Sendable {
                 state.taken += 1
                 return state.buffer.takeAll()
             }
-            // Each line is one write, so that the lines of processes that share a pipe do not mix.
+            // Each line is one write, so that the lines of processes that share a pipe do not interleave.
             let failed: Int = lines.count { !Terminal.writeAll($0, to: STDERR_FILENO) }
             let (lost, format): (Int, LogConfiguration.Format) = state.look { state in
                 state.lose(failed)

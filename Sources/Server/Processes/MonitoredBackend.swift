@@ -4,11 +4,11 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// Detects that a node's backend is corrupt as a whole. A corrupt record is not such a finding: it makes point reads
+/// Detects that a node's backend is corrupt as a whole. A single corrupt record does not count: it makes point reads
 /// fail and is repaired from another replica, but it never makes a scan, a batch or the statistics fail.
 final class MonitoredBackend: StorageBackend {
-    /// After this many crashes during writes the backend is only read. Each restart replays the journal, so the same
-    /// write would crash the node forever.
+    /// After this many crashes during writes, the backend becomes read-only. Each restart replays the journal, so the
+    /// same write would otherwise crash the node forever.
     static let maximumCrashes = 3
 
     private let backend: any StorageBackend
@@ -17,7 +17,7 @@ final class MonitoredBackend: StorageBackend {
     private let firstFinding: Mutex<String?>
     private let quarantines = Mutex(QuarantineHistory())
 
-    /// - Parameter finding: that of an earlier process.
+    /// - Parameter finding: the corruption that an earlier process found, if any.
     init(_ backend: any StorageBackend, marker: CorruptionMarker, finding: String?) throws(StorageError) {
         let crashes = try marker.crashes()
         self.backend = backend
@@ -63,7 +63,7 @@ final class MonitoredBackend: StorageBackend {
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         try monitoring { () throws(StorageError) in
             let page = try backend.scan(request)
-            // The caller continues after the last key, and would never finish.
+            // The caller resumes after the last key, so its scan would never finish.
             if !page.isLast, let after = request.after, let last = page.entries.last, last.key <= after {
                 throw StorageError(
                     .damaged, "the backend lists the keys of partition \(request.partition) out of order")

@@ -55,8 +55,8 @@ package struct NodeAssembly: Service {
 
     // MARK: Lifecycle
 
-    /// Serves until the owner stops it. If the controller has given the node's place to a new member, or the node's
-    /// data is corrupt and its peers are complete, it moves the data aside and continues as a new member.
+    /// Serves until the owner stops it. If the controller has replaced the node with a new member, or the node's data
+    /// is corrupt and its peers are complete, it moves the data aside and continues as a new member.
     /// - Throws: why it cannot start or continue: `StorageError`, `HTTPServerError`, `PeerNetworkError`.
     package func run() async throws {
         while true {
@@ -115,7 +115,7 @@ package struct NodeAssembly: Service {
         try await body(OpenData(folder: folder, backend: backend, changer: changer))
     }
 
-    /// A node that has run has closed its backend already, and has reported any failure.
+    /// If the node has run, it has already closed its backend and reported any failure.
     private func close(_ changer: BackendChanger) {
         changer.stop()
         do { try changer.backend.close() } catch {
@@ -151,9 +151,9 @@ package struct NodeAssembly: Service {
         }
     }
 
-    /// The number of event loops for HTTP alone. On few processors HTTP shares the loop of the node's core and the peer
-    /// links: a request then needs no change of thread, and simultaneous messages are processed together. On many
-    /// processors HTTP has loops of its own, so that the core's loop is free for the core.
+    /// The number of event loops dedicated to HTTP. With few CPUs, HTTP shares the loop of the node's core and the peer
+    /// links, so a request needs no thread switch, and concurrent messages are processed together. With many CPUs, HTTP
+    /// has its own loops, which leaves the core's loop free for the core.
     private var httpThreads: Int {
         if let configured = configuration.httpThreads { return configured }
         let processors = System.coreCount

@@ -4,18 +4,18 @@ import Glibc
 package enum ProcessLimits {
     private static let fileResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
-    /// Raises the limit of open files to the maximum for this process, and calls `ignoreWriteSignals`. Children inherit
-    /// both.
+    /// Raises the open file limit to the maximum for this process, and calls `ignoreWriteSignals`. Child processes
+    /// inherit both settings.
     package static func prepare() {
         ignoreWriteSignals()
         guard var limit = fileLimit(), limit.rlim_cur < limit.rlim_max else { return }
         limit.rlim_cur = min(limit.rlim_max, 1 << 20)
-        // A server also runs with the old limit, but with fewer connections.
+        // If this fails, the server still runs, with fewer connections.
         _ = setrlimit(fileResource, &limit)
     }
 
     /// Makes writing to a closed pipe, or beyond the file size limit (`ulimit -f`), an error instead of a fatal signal.
-    /// A handler that the program has installed stays.
+    /// Keeps any handler that the application has installed.
     package static func ignoreWriteSignals() {
         for number in [SIGPIPE, SIGXFSZ] {
             var action = sigaction()

@@ -2,7 +2,7 @@ package import KVConfiguration
 import KVSecurity
 package import Logging
 
-/// Writes log records to standard error, one line each: for a person or as JSON.
+/// Writes log records to standard error, one per line, as human-readable text or as JSON.
 package struct ProcessLog: LogHandler {
     package var logLevel: Logger.Level
     package var metadata: Logger.Metadata = [:]
@@ -13,7 +13,7 @@ package struct ProcessLog: LogHandler {
         format = configuration.format
     }
 
-    /// A logger of this kind.
+    /// Creates a logger that uses this handler.
     package static func logger(_ configuration: LogConfiguration) -> Logger {
         Logger(label: "kv") { _ in ProcessLog(configuration) }
     }
@@ -55,7 +55,7 @@ package struct LogLine {
         return line
     }
 
-    /// Scalars are compared, because a quote can combine with the next one into a character.
+    /// Compares Unicode scalars, because a quote can combine with the following scalar into one `Character`.
     private static func enclosed(_ value: String) -> String {
         "\"" + value.unicodeScalars.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : String($0) }.joined() + "\""
     }

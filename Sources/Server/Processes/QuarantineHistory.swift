@@ -8,7 +8,7 @@ struct QuarantineHistory {
     private var last = CorruptionReport()
     private var counts: [PartitionID: Int] = [:]
 
-    /// Takes the report of each heartbeat. Returns a partition that has been quarantined `limit` times.
+    /// Call with each heartbeat's report. Returns a partition that has been quarantined `limit` times.
     mutating func recurring(in report: CorruptionReport) -> PartitionID? {
         defer { last = report }
         guard report.quarantines > last.quarantines else { return nil }

@@ -17,7 +17,8 @@ import KVRedisLua
 import KVRedisServer
 #endif
 
-/// A node's Redis listeners, and the executor that it runs even without any, because it may lead their partitions.
+/// A node's Redis listeners and its Redis executor. The executor runs even if the node has no listeners, because the
+/// node may be the leader of partitions that hold Redis data.
 struct RedisAssembly {
     typealias ApplicationFactory = @Sendable (any ApplicationHost) -> any PartitionApplication
 

@@ -1,8 +1,8 @@
 import KVProtocols
 import KVStorage
 
-/// The controller's engine. Its writes are small and replace existing data, so on a full disk they may use half of the
-/// reserved space; the other half is for the next start. A node's storage manages its reserve itself.
+/// Wraps the controller's backend. The controller's writes are small and replace existing data, so on a full disk they
+/// may use half of the reserved space. The other half is for the next start. A node's storage manages its own reserve.
 final class RelievedBackend: StorageBackend {
     private let backend: any StorageBackend
     private let ballast: Ballast

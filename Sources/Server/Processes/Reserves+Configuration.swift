@@ -4,7 +4,7 @@ import KVReplication
 import KVStorage
 
 extension Reserves {
-    /// A node may hold a replica of what any other accepts, so the highest limits of all of them count.
+    /// Uses the highest limits of all nodes, because a node may hold a replica of data that any other node accepts.
     init(_ nodes: [NodeConfiguration]) {
         let hasRedis = nodes.contains { !$0.redis.isEmpty }
         self.init(

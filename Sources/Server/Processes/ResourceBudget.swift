@@ -5,14 +5,15 @@ import Logging
 
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
-    /// A node inside another program plans as if the machine were this many times smaller, because its host and other
-    /// nodes need the rest. With the usual 1,024 files, a port still has connections beyond `fewestStreams`.
+    /// An embedded node plans as if the machine were this many times smaller, because its host application and other
+    /// nodes need the rest. With the usual limit of 1,024 files, a port still has more connections than
+    /// `fewestStreams`.
     private static let guestDivisors = (memory: 4, files: 2)
     private static let wantedConnections = 4_096
     private static let wantedRedisConnections = 16_384
-    /// The number of files for the backend, the journal and the other nodes.
+    /// The number of file descriptors reserved for the backend, the journal and the peer links.
     private static let internalFiles = 512
-    /// Every machine admits this many streams.
+    /// Fitting the stream limit to the machine never lowers it below this.
     private static let fewestStreams: Int = 128
     /// A `max_streams` up to this is not lowered to fit the machine.
     private static let literalStreams: Int = 4_096
@@ -25,8 +26,8 @@ struct ResourceBudget: Sendable {
     private let demand: MemoryPlan.Demand
     private let machineBytes: Int?
 
-    /// A machine that is too small only gets a warning, because the budget is a ceiling that most workloads never
-    /// reach.
+    /// Only logs a warning if the machine has too little memory, because the budget is a ceiling that most workloads
+    /// never reach.
     /// - Parameter memoryBytes: `limits.memory_bytes`.
     init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, logger: Logger) {
         let machine = MachineMemory.bytes
@@ -47,39 +48,41 @@ struct ResourceBudget: Sendable {
         (files, self.isGuest) = (machine.files / divisors.files, isGuest)
     }
 
-    /// The limit for one HTTP port. Further connections wait until one ends, whereas a server that runs out of file
-    /// descriptors serves nobody.
+    /// The connection limit of one HTTP port. Additional connections wait until one closes, whereas a server that runs
+    /// out of file descriptors cannot serve any client.
     var connections: Int { min(Self.wantedConnections, max(files / 2, files - Self.internalFiles)) }
 
-    /// The limit for all Redis listeners together, from the files that HTTP does not need.
+    /// The connection limit of all Redis listeners together, taken from the file descriptors that HTTP does not need.
     var redisConnections: Int {
         min(Self.wantedRedisConnections, max(files / 4, files - Self.wantedConnections - Self.internalFiles))
     }
 
-    /// The files that no listener needs for its ordinary connections.
+    /// The file descriptors that no listener needs for its ordinary connections.
     private var spareFiles: Int {
         let control: Int = (demand.httpPorts - 1) * (connections + connections / 2)
         return max(
             0, files - Self.internalFiles - connections - control - (demand.redisListeners > 0 ? redisConnections : 0))
     }
 
-    /// A node's limit of watches. They get the spare files, and at most a quarter of the ordinary connections.
+    /// A node's watch limit. Watches get the spare file descriptors, and at most a quarter of the ordinary connections.
     func watches(configured: Int) -> Int {
         guard configured > Self.literalStreams else { return configured }
         let fitting: Int = min(spareFiles + connections / 4, (machineBytes ?? .max) / Self.machineBytesPerWatch)
         return min(configured, max(Self.fewestStreams, fitting))
     }
 
-    /// A controller's limit of streams, from each node's `max_streams`. A forwarded watch takes two files.
+    /// A controller's stream limit, derived from each node's `max_streams`. A forwarded watch uses two file
+    /// descriptors.
     func forwardedStreams(configured: [Int]) -> Int {
         let promised: Int = configured.reduce(0) { $0 + ($1 > Self.literalStreams ? Self.fewestStreams : $1) }
         return max(promised, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
     }
 
-    /// - Parameter watches: the port gets further connections for them, as far as there are files.
+    /// - Parameter watches: the port gets this many additional connections, as far as file descriptors are available.
     func httpLimits(keepAlive: Duration, watches: Int = 0, logger: Logger) -> HTTPServerLimits {
         if connections < Self.wantedConnections {
-            // Most programs keep the usual limit of 1,024 files, and their own calls need no connection.
+            // Most host applications keep the usual limit of 1,024 files, and their in-process calls need no
+            // connection.
             logger.log(
                 level: isGuest ? .info : .warning,
                 """

@@ -2,10 +2,10 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// The state behind `/readyz/rollout`, which it learns from the controller's replies to heartbeats.
+/// The state behind `/readyz/rollout`, derived from the controller's replies to heartbeats.
 ///
-/// Once open, it stays open until the node loses its ID or is being removed. Otherwise stopping one pod would make all
-/// others unready, and take them out of their Service.
+/// Once open, the gate stays open until the node loses its ID or is being removed. Otherwise stopping one pod would
+/// make all other pods unready, and take them out of their Service.
 final class RolloutGate: HeartbeatContributor {
     private struct State {
         var obstacle: String = "no controller has responded yet"

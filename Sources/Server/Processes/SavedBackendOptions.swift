@@ -6,7 +6,7 @@ import KVSystem
 
 /// The options with which backends were opened in a data directory. After the configuration has changed, they are
 /// needed to read the previous backend's data; a plugin cannot even be loaded without them. They may contain secrets,
-/// so those of a backend are removed when its data is.
+/// so a backend's options are removed together with its data.
 package struct SavedBackendOptions {
     private static let maximumBytes = 1 << 20
 
@@ -14,8 +14,8 @@ package struct SavedBackendOptions {
 
     package init(dataDirectory: String) { path = "\(DataFolder.place(of: dataDirectory))/.kv/backend-options.json" }
 
-    /// Empty if none were saved. An unreadable file counts as absent: a backend that needs its options then fails to
-    /// load, and the node resyncs from its peers instead.
+    /// Empty if none were saved. An unreadable file is treated as absent: a backend that needs its options then fails
+    /// to load, and the node resyncs from its peers instead.
     func options(type: String, marker: String) -> [String: OptionValue] {
         all()[Self.key(type, marker)]?.mapValues(\.value) ?? [:]
     }
@@ -41,7 +41,7 @@ package struct SavedBackendOptions {
         if !all().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
     }
 
-    /// All plugins have the same type.
+    /// Plugins are keyed by their marker, because they all have the same type.
     private static func key(_ type: String, _ marker: String) -> String { type == "plugin" ? marker : type }
 
     private func all() -> [String: [String: Value]] {
@@ -49,7 +49,7 @@ package struct SavedBackendOptions {
         return (try? JSONDecoder().decode([String: [String: Value]].self, from: data)) ?? [:]
     }
 
-    /// Names the type, because JSON would turn the number 1.0 into an integer.
+    /// Encodes the type explicitly, because JSON would turn the number 1.0 into an integer.
     private enum Value: Codable {
         case string(String)
         case integer(Int64)

@@ -2,29 +2,29 @@ import KVBackends
 import KVConfiguration
 public import KVProtocols
 
-/// Runs a cluster's processes inside another program, with its own storage engines:
+/// Runs a cluster's processes inside another application, with that application's own storage backends:
 ///
 /// ```swift
 /// let server = try Server(configuration: "cluster.json", engines: [MyEngine.factory])
 /// try await server.runNode("worker1")
 /// ```
 ///
-/// The processes behave like `kv node` and `kv controller`: they log to standard error, stop cleanly after SIGTERM or
-/// SIGINT, and reload their certificates and tokens after SIGHUP unless the program handles it. To run a node inside a
-/// service of your own, use `StoreNode` of the product `KVStore`.
+/// The processes behave like `kv node` and `kv controller`: they log to standard error, stop cleanly on SIGTERM or
+/// SIGINT, and reload their certificates and tokens on SIGHUP unless the application handles it. To run a node inside
+/// your own service, use `StoreNode` from the `KVStore` product.
 public struct Server: Sendable {
     private let cluster: ClusterConfiguration
     private let engines: [BackendFactory]
 
-    /// Why a server can't be started, for people.
+    /// A human-readable reason why a server cannot start.
     public struct Failure: Error, CustomStringConvertible {
         public let description: String
     }
 
     /// - Parameters:
-    ///   - path: the cluster's configuration file. Its backends may name `engines` as well as those of this package.
-    ///   - engines: their types must differ from each other and from those of this package.
-    /// - Throws: `Failure` with all problems of the file.
+    ///   - path: the cluster's configuration file. It may name the backends in `engines` as well as the built-in ones.
+    ///   - engines: additional backends. Their types must differ from each other and from the built-in ones.
+    /// - Throws: `Failure`, which lists all problems in the file.
     public init(configuration path: String, engines: [BackendFactory] = []) throws(Failure) {
         self.engines = try Server.backends(adding: engines)
         do throws(ConfigurationProblems) {
@@ -34,9 +34,10 @@ public struct Server: Sendable {
         }
     }
 
-    /// The built-in backends and a program's own.
+    /// The built-in backends and the application's own.
     package static func backends(adding engines: [BackendFactory]) throws(Failure) -> [BackendFactory] {
-        // Programs could register their own `rocksdb` before this package had that type, and theirs takes precedence.
+        // For compatibility with applications that registered their own `rocksdb` before this package had that type,
+        // theirs takes precedence.
         let hasOwnRocksDB = engines.contains { $0.type == "rocksdb" }
         let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
         let all = standard + engines.map { FolderMarker.guarding($0) }
@@ -47,9 +48,9 @@ public struct Server: Sendable {
         return all
     }
 
-    /// Runs one node until the process is told to stop.
+    /// Runs one node until the process is requested to stop.
     /// - Parameter name: the node's name in the configuration.
-    /// - Throws: the reason why it can't start, or stopped.
+    /// - Throws: the reason why the node could not start, or why it stopped.
     public func runNode(_ name: String) async throws {
         guard let node = cluster.node(named: name) else {
             let names = cluster.nodes.map(\.name).joined(separator: ", ")
@@ -63,8 +64,8 @@ public struct Server: Sendable {
         ).run()
     }
 
-    /// Runs the controller until the process is told to stop.
-    /// - Throws: the reason why it can't start, or stopped.
+    /// Runs the controller until the process is requested to stop.
+    /// - Throws: the reason why the controller could not start, or why it stopped.
     public func runController() async throws {
         ProcessLimits.prepare()
         ReloadSignal.install()

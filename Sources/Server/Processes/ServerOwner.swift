@@ -2,11 +2,11 @@ package import KVProtocols
 package import KVService
 package import ServiceLifecycle
 
-/// The program that runs a server, and decides when it stops.
+/// The owner of a server, which runs it and decides when it stops.
 package enum ServerOwner: Sendable {
-    /// The server has the process to itself, and stops at SIGTERM or SIGINT.
+    /// The server owns the process, and stops on SIGTERM or SIGINT.
     case process(stopsOnEndOfInput: Bool)
-    /// The server is a guest, and stops with the graceful shutdown of its enclosing `ServiceGroup`.
+    /// The server is embedded in an application, and stops with the graceful shutdown of its enclosing `ServiceGroup`.
     case host(any NodeHost)
 
     var host: (any NodeHost)? {
@@ -14,7 +14,7 @@ package enum ServerOwner: Sendable {
     }
 }
 
-/// The parts of a node's health that its core does not know. Each returns `nil` if there is no problem.
+/// The node health checks that its core cannot perform. Each returns `nil` if there is no problem.
 package struct HostChecks: Sendable {
     /// Why the whole backend is considered corrupt.
     package let corruption: @Sendable () -> String?
@@ -22,18 +22,18 @@ package struct HostChecks: Sendable {
     package let rolloutObstacle: @Sendable () -> String?
 }
 
-/// A program with a node inside it.
+/// An application that embeds a node.
 package protocol NodeHost: Sendable {
     /// See `ControllerSettings.hasNoPredecessor`.
     var hasNoPredecessor: Bool { get }
 
-    /// It outlives the node's restarts.
+    /// Outlives the node's restarts.
     var departure: DepartureRequest { get }
 
-    /// The front end for the program's own calls. The node runs it like its other listeners, and asks for a new one
+    /// The front end for the application's own calls. The node runs it like its other listeners, and requests a new one
     /// when it restarts after a repair.
     func listener(for service: KeyService, checks: HostChecks) -> any Service
 
-    /// Reports why the node does not serve yet. It keeps trying.
+    /// Reports why the node is not serving yet. The node keeps retrying.
     func startIsDelayed(by condition: NodeCondition)
 }

@@ -11,14 +11,14 @@ import ServiceLifecycle
 import Synchronization
 import UnixSignals
 
-/// The common part of both kinds of server: event loops, signals, the order of stopping.
+/// The code that nodes and controllers share: event loops, signals and shutdown order.
 enum ServerProcess {
     /// The number of event loops for HTTP. More don't help, as most of the work is elsewhere.
     static let httpThreads = 2
 
-    /// Runs `core` and `listeners` until the owner stops them. Then it waits for `leave`, while all keep running, stops
-    /// `listeners` first, so that requests in progress are answered, and `core` after it. In a process of its own, a
-    /// second signal ends the process.
+    /// Runs `core` and `listeners` until the owner stops them. Shutdown first waits for `leave` while everything keeps
+    /// running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`. If the
+    /// server owns its process, a second signal makes the process exit.
     static func run(
         core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,
         logger: Logger, owner: ServerOwner, leave: @escaping @Sendable () async -> Void = {}
@@ -48,11 +48,11 @@ enum ServerProcess {
         do {
             try await group.run()
         } catch is CorruptionRecovery.Rebuild where isStopping.load(ordering: .relaxed) {
-            // The request to stop takes precedence. The finding is on disk, so the next start rebuilds.
+            // The stop request takes precedence. The corruption is recorded on disk, so the next start rebuilds.
         }
     }
 
-    /// The part behind HTTP, which runs until its task is cancelled.
+    /// The work behind the listeners, which runs until its task is cancelled.
     private struct CoreService: Service {
         let work: @Sendable () async throws -> Void
 

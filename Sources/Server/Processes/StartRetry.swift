@@ -1,11 +1,11 @@
 import KVProtocols
 import Logging
 
-/// A start on a full disk, with the folder's reserve used up as well, waits for free space, because a restart could do
-/// no better.
+/// Makes startup wait for free space if the disk is full and the data directory's reserve is used up as well, because a
+/// restart would not help.
 enum StartRetry {
-    /// Retries `step` every second while it throws that the disk is full.
-    /// - Throws: any other error of `step`; `CancellationError`.
+    /// Retries `step` every second while it fails because the disk is full.
+    /// - Throws: any other error from `step`; `CancellationError`.
     static func whileFull<Result>(
         _ logger: Logger, onWait: (StorageError) -> Void = { _ in }, _ step: () async throws -> Result
     ) async throws -> Result {

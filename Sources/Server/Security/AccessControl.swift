@@ -4,16 +4,17 @@ internal import KVSystem
 public import Logging
 internal import Synchronization
 
-/// Checks who may use a server, by the cluster's tokens and those in a file that may change at any time.
+/// Authenticates a server's clients against the cluster's tokens and the tokens in a file that may change at any time.
 public final class AccessControl: Sendable {
     /// Why a request has no grant.
     public enum Refusal: Error, Hashable, Sendable {
         case missing, wrong
-        /// There were many wrong tokens lately.
+        /// There have been too many invalid tokens recently.
         case flood
     }
 
-    /// The number of wrong tokens checked per window; further ones are refused unchecked. Right ones always pass.
+    /// The number of invalid tokens per window after which further ones are rejected as `.flood`. Valid tokens always
+    /// pass.
     static let attempts = 100
     static let window = Duration.seconds(10)
     private static let pause = Duration.seconds(1)
@@ -31,13 +32,13 @@ public final class AccessControl: Sendable {
         var reloadError: String?
         var failures = 0
         var windowEnds = ContinuousClock.now
-        /// The failures since the start, and how many of them were logged.
+        /// The number of failures since startup, and how many of them have been logged.
         var allFailures: UInt64 = 0
         var toldFailures: UInt64 = 0
     }
 
     private let path: String
-    /// The file's stamp when it was first read, as it may change before `follow` begins.
+    /// The file's stamp when it was first read, because the file may change before `follow` begins.
     private let firstStamp: [Int64]
     private let state: Mutex<State>
     /// Separate from `state`, so that requests do not wait for a merge. Acquired first.
@@ -81,14 +82,15 @@ public final class AccessControl: Sendable {
     /// Call when no controller has responded to `report`.
     package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
 
-    /// Applies the revocations in another node's ledger. Only the controller can tell whether that node may add tokens.
+    /// Applies the revocations in another node's ledger. Only the controller can determine whether that node may add
+    /// tokens.
     /// - Parameter isVerified: whether that node is known to be a member. If not, its revocations apply only in this
     ///   process, until `endSuspensions`.
     package func applyRevocations(of ledger: TokenLedger, isVerified: Bool) {
         update { $0.revoke(ledger.revoked, isVerified: isVerified) }
     }
 
-    /// Call after `receive`, if the ledger came from a controller that has heard from its members.
+    /// Call after `receive`, if the ledger came from a controller that has received its members' heartbeats.
     package func endSuspensions() {
         if sources.locked({ $0.hasSuspensions }) { update { $0.endSuspensions() } }
     }
@@ -115,20 +117,21 @@ public final class AccessControl: Sendable {
         }
     }
 
-    /// The rights of the sender of this `Authorization` field. Costs one lock and one hash, and takes equally long
-    /// wherever a token is wrong.
+    /// The permissions of the sender of this `Authorization` field. Costs one lock and one hash, and takes the same
+    /// time regardless of where a token differs from the valid one.
     public func grant(authorization field: String?) throws(Refusal) -> Grant {
         guard let token = field.flatMap({ AccessToken.presented($0) }), !token.isEmpty else { throw .missing }
         guard let grant = grant(of: token) else { throw countFailure() }
         return grant
     }
 
-    /// Whether the sender of this field still has its earlier grant: for streams, which last.
+    /// Whether the sender of this field still has its earlier grant. For long-lived streams.
     public func isStillRight(authorization field: String, _ earlier: Grant) -> Bool {
         grantIfRight(authorization: field) == earlier
     }
 
-    /// As `grant`, for checking a refused request again: `nil` without a right token, and failures are not counted.
+    /// Like `grant`, but returns `nil` without a valid token and does not count the failure. For the fast path, whose
+    /// rejected requests are checked again, and for rechecking a stream.
     public func grantIfRight(authorization field: String) -> Grant? {
         AccessToken.presented(field).flatMap { grant(of: $0) }
     }
@@ -158,14 +161,14 @@ public final class AccessControl: Sendable {
         }
     }
 
-    /// Requests with a wrong token since the start.
+    /// The number of requests with an invalid token since startup.
     public var wrongTokens: UInt64 { state.locked { $0.allFailures } }
 
     /// Why the token file could not be reloaded; `nil` while the tokens in use are those of the file. Until a reload
     /// succeeds, revoked tokens stay valid.
     public var reloadError: String? { state.locked { $0.reloadError } }
 
-    /// Logs failed tokens, at most once per window, however many there are.
+    /// Logs authentication failures at most once per window, however many there are.
     private func tellOfFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
         guard ContinuousClock.now >= last + AccessControl.window else { return }
         let count = state.locked { state in
@@ -177,7 +180,7 @@ public final class AccessControl: Sendable {
         logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
     }
 
-    /// Applies changes of the file within about a second, until cancelled. An unreadable file changes nothing, and is
+    /// Applies changes to the file within about a second, until cancelled. An unreadable file changes nothing, and is
     /// logged once, reported by `reloadError` and retried every second.
     public func follow(logger: Logger) async {
         var lastTold = ContinuousClock.now - AccessControl.window

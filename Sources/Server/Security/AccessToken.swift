@@ -8,10 +8,10 @@ public struct AccessToken: Sendable {
     private static let secretLength = 32
     private static let longestName = 63
 
-    /// The whole token. It is secret, and shown only once, to the person it is made for.
+    /// The whole token. It is secret, and is shown only once, to the person it is created for.
     public let text: String
 
-    /// A new one.
+    /// Generates a new token.
     public init(name: String) {
         var random = SystemRandomNumberGenerator()
         let secret = (0..<AccessToken.secretLength).map { _ in UInt8.random(in: .min ... .max, using: &random) }
@@ -29,7 +29,7 @@ public struct AccessToken: Sendable {
     /// The token in an `Authorization` field: `Bearer TOKEN` or, as browsers and `curl -u :TOKEN` send it, `Basic` with
     /// the token as the password. `nil` when there is none.
     static func presented(_ field: String) -> ArraySlice<UInt8>? {
-        // Every request comes through here, and bytes are much cheaper than characters.
+        // Runs for every request, and bytes are much cheaper to process than characters.
         let bytes = Array(field.utf8)
         guard let space = bytes.firstIndex(of: UInt8(ascii: " ")) else { return nil }
         let rest: ArraySlice<UInt8> = bytes[space...].drop { $0 == UInt8(ascii: " ") }
@@ -43,8 +43,8 @@ public struct AccessToken: Sendable {
         return decoded[(colon + 1)...]
     }
 
-    /// The hash by which servers recognise a token. A plain hash is enough: tokens have 256 random bits, so nobody can
-    /// guess one.
+    /// The hash by which servers recognize a token. A plain hash is sufficient, because a token has 256 random bits and
+    /// cannot be guessed.
     static func hash(_ token: ArraySlice<UInt8>) -> [UInt8] { SHA256.digest(Array(token)) }
 
     static func hexadecimalHash(_ token: String) -> String { SHA256.hexadecimal(Array(token.utf8)) }

@@ -5,7 +5,8 @@ internal import Synchronization
 
 /// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
 package final class AuditTrail: Sendable {
-    /// While no controller takes the records, older ones are dropped, routine ones first. Their log lines remain.
+    /// The queue's limit while no controller accepts the records. Older ones are dropped, routine ones first. Their log
+    /// lines remain.
     static let capacity = 1_000
 
     /// The field that only the log lines of audit records have.
@@ -48,12 +49,12 @@ package final class AuditTrail: Sendable {
         }
     }
 
-    /// Notes a request of an action that takes several, such as a prefix delete.
+    /// Records one request of a multi-request action, such as a prefix delete.
     /// - Parameter now: monotonic milliseconds.
-    /// - Returns: whether this process has just seen another request of it.
+    /// - Returns: whether this process has recently seen another request of the same action.
     package func notePage(of action: String, now: UInt64) -> Bool {
         lastPages.locked { pages in
-            // Forgetting an action only records it again.
+            // The only effect of forgetting an action is that it is audited again.
             if pages.count >= Self.capacity { pages = [:] }
             return pages.updateValue(now, forKey: action).map { now < $0 + Self.pagePause } ?? false
         }

@@ -6,10 +6,10 @@ internal import Synchronization
 /// The CA file of a client, which is reloaded when it changes. While it is missing or invalid, the last valid content
 /// stays in use.
 package final class AuthorityFile: Sendable {
-    /// The TLS settings for one content of the file.
+    /// The TLS settings for one version of the file.
     package struct Trust: Sendable {
         package let configuration: TLSConfiguration
-        /// 0 for the first content.
+        /// 0 for the first version.
         package let generation: Int
     }
 
@@ -33,15 +33,15 @@ package final class AuthorityFile: Sendable {
         state = Mutex(State(trust: Trust(configuration: first, generation: 0), stamp: stamp, checkedAt: .now))
     }
 
-    /// Looks at the file at most once a second.
-    /// - Parameter isUrgent: whether to look now, because a handshake has failed.
+    /// Checks the file at most once a second.
+    /// - Parameter isUrgent: whether to check now, because a handshake has failed.
     package func trust(isUrgent: Bool = false) -> Trust {
         state.locked { state in
             let now: ContinuousClock.Instant = .now
             guard isUrgent || now >= state.checkedAt + Self.interval else { return state.trust }
             state.checkedAt = now
             let stamp: [Int64] = SecretFile.stamp(path)
-            // A file that is being replaced is read again at the next look. If it stays invalid, handshakes fail.
+            // A file that is being replaced is read again at the next check. If it stays invalid, handshakes fail.
             guard stamp != state.stamp, let loaded = try? ClusterCertificates.client(authority: path) else {
                 return state.trust
             }

@@ -15,7 +15,7 @@ struct CertificateFiles {
     let remark: String?
     private let certificate: NIOSSLCertificate
 
-    /// - Parameter paths: those of the three files, in that order.
+    /// - Parameter paths: the paths of `ca.crt`, the certificate and the key, in that order.
     init(_ paths: [String]) throws(SecurityError) {
         let authority = try ClusterCertificates.certificates(paths[0])
         let chain = try ClusterCertificates.certificates(paths[1])

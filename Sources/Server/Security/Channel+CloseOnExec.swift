@@ -3,7 +3,8 @@ package import NIOCore
 
 extension Channel {
     /// Keeps child processes from inheriting the socket, which SwiftNIO creates without close-on-exec. A child would
-    /// keep a port bound, and hide the end of a connection from its other side. On the channel's event loop only.
+    /// keep a port bound, and keep the remote end from seeing that a connection has closed. Call only on the channel's
+    /// event loop.
     package func closeOnExec() {
         // Both calls fail only if the socket is closed, and then there is nothing to inherit.
         _ = try? pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
@@ -11,7 +12,7 @@ extension Channel {
         }
     }
 
-    /// `closeOnExec` in the form of a bootstrap's initializer, from any thread.
+    /// `closeOnExec` in the form of a bootstrap's initializer. May be called from any thread.
     package func closingOnExec() -> EventLoopFuture<Void> {
         eventLoop.inEventLoop
             ? eventLoop.makeCompletedFuture { closeOnExec() } : eventLoop.submit { self.closeOnExec() }

@@ -6,11 +6,11 @@ public import NIOCore
 public import NIOSSL
 internal import Synchronization
 
-/// The certificate of one process, and the authority that issues those of its cluster.
+/// One process's certificate, and the CA that issues the certificates of its cluster.
 ///
-/// The folder holds `ca.crt`, and `NAME.crt` and `NAME.key` of this process. A certificate of that authority proves
-/// a process's name, and the cluster map decides whether that is a member. Renewed files are applied while the process
-/// runs: see `follow`.
+/// The directory holds `ca.crt`, and this process's `NAME.crt` and `NAME.key`. A certificate from that CA proves a
+/// process's name, and the cluster map decides whether that process is a member. Renewed files are applied while the
+/// process runs: see `follow`.
 public final class ClusterCertificates: Sendable {
     private static let pause = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
@@ -18,34 +18,34 @@ public final class ClusterCertificates: Sendable {
     /// The name of this process.
     package let name: String
     private let paths: [String]
-    /// The files' stamps when they were first read, as they may change before `follow` begins.
+    /// The files' stamps when they were first read, because the files may change before `follow` begins.
     private let firstStamps: [[Int64]]
     private let content: Mutex<CertificateFiles>
     private let lastProblem = Mutex<String?>(nil)
     private let renewals = Atomic(0)
     private let connections = TrustedConnections()
 
-    /// The configuration for clients of this cluster's HTTP servers: it presents the own certificate, and requires the
-    /// server's to have the requested name or address.
+    /// The TLS configuration for clients of this cluster's HTTP servers. It presents this process's certificate, and
+    /// requires the server's certificate to match the requested name or address.
     public var client: TLSConfiguration { content.locked { $0.client } }
-    /// `client` with the renewed files; `nil` until they are renewed. HTTP clients that were created with `client` need
-    /// it with each request.
+    /// `client` with the renewed files, or `nil` until they are renewed. HTTP clients that were created with `client`
+    /// must pass it with each request.
     public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
-    /// When the own certificate expires.
+    /// When this process's certificate expires.
     public var end: Date { content.locked { $0.end } }
-    /// When the first CA expires, in `ca.crt` or in the chain of the own certificate.
+    /// The earliest expiry of a CA in `ca.crt` or in the chain of this process's certificate.
     package var authorityEnd: Date { content.locked { $0.authorityEnd } }
 
     /// Why the files are not loaded, or why peers reject the certificate in use. `follow` keeps it current.
     package var problem: String? { lastProblem.locked { $0 } }
 
-    /// Those of the host names and addresses at which clients reject the certificate in use.
+    /// The given host names and addresses for which the certificate in use is not valid.
     package func missing(_ hosts: [String]) -> [String] {
         let certified: CertifiedHosts = content.locked { $0.hosts }
         return hosts.filter { !certified.contains($0) }
     }
 
-    /// - Throws: `SecurityError` also when others may read the key.
+    /// - Throws: `SecurityError`, also if other users can read the key.
     public init(folder: String, name: String) throws(SecurityError) {
         self.name = name
         // The pods of a StatefulSet share their mount paths, so their files cannot be named after them.
@@ -62,9 +62,9 @@ public final class ClusterCertificates: Sendable {
         Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }
 
-    /// Applies renewed files within seconds, for new connections, and warns daily when the certificate expires soon or
-    /// has expired, until cancelled. Files that peers would reject do not replace ones that they accept. Such files are
-    /// logged once, and checked again until they are valid.
+    /// Runs until cancelled. Applies renewed files to new connections within seconds, and warns daily if the
+    /// certificate expires soon or has expired. Files that peers would reject do not replace files that they accept.
+    /// Such files are logged once, and rechecked until they are valid.
     public func follow(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var isPending = false
@@ -138,7 +138,7 @@ public final class ClusterCertificates: Sendable {
             metadata: ["end": "\(end)"])
     }
 
-    /// The configuration for clients without a certificate of their own.
+    /// The TLS configuration for clients without a certificate of their own.
     /// - Parameter authority: the path of `ca.crt`.
     public static func client(authority: String) throws(SecurityError) -> TLSConfiguration {
         clientConfiguration(try certificates(authority))
@@ -173,7 +173,7 @@ public final class ClusterCertificates: Sendable {
         }
     }
 
-    /// The identity of a process in its certificate. Host names and addresses only say where it is reached.
+    /// The identity of a process in its certificate. Host names and addresses only specify where it can be reached.
     public static func identity(_ name: String) -> String { "urn:kv:process:\(name)" }
 
     /// Issuers that cannot write URIs, such as Helm, use a host name in a domain that never resolves.
@@ -201,11 +201,11 @@ public final class ClusterCertificates: Sendable {
     /// Whether no CA has been removed since the call to `track`.
     package func isTrusted(_ channel: any Channel) -> Bool { connections.contains(channel) }
 
-    /// Encrypts a connection of an HTTP server. Clients may have a certificate.
+    /// The TLS handler for an HTTP server connection. Client certificates are optional.
     public func httpHandler() -> NIOSSLServerHandler { NIOSSLServerHandler(context: content.locked { $0.http }) }
 
-    /// Encrypts a connection between peers, where both sides must have a certificate.
-    /// - Parameter isAccepted: whether the other side has dialled.
+    /// The mutual TLS handler for a connection between peers. Both sides must have a certificate.
+    /// - Parameter isAccepted: whether the other side opened the connection.
     public func peerHandler(isAccepted: Bool) throws -> NIOSSLHandler {
         isAccepted
             ? NIOSSLServerHandler(context: content.locked { $0.peerServer })
@@ -214,18 +214,19 @@ public final class ClusterCertificates: Sendable {
 }
 
 extension Channel {
-    /// The names of the cluster's processes in the peer's certificate, whose key the peer has proved to have. Empty
-    /// before the handshake, without a certificate, and without encryption. On the channel's event loop only.
+    /// The cluster process names in the peer's certificate. The peer has proved that it holds the certificate's key.
+    /// Empty before the handshake, without a certificate, and without TLS. Call only on the channel's event loop.
     public func certifiedNames() -> [String] {
         do {
             guard let certificate = try pipeline.syncOperations.nioSSL_peerCertificate() else { return [] }
             return ClusterCertificates.processes(in: certificate)
         } catch {
-            return []  // the connection is not encrypted
+            return []  // the connection does not use TLS
         }
     }
 
-    /// It has no names whenever `certifiedNames` is empty. On the channel's event loop only.
+    /// The peer's credential, which has no names whenever `certifiedNames` is empty. Call only on the channel's event
+    /// loop.
     package func credential() -> Credential {
         let certificate: NIOSSLCertificate? = try? pipeline.syncOperations.nioSSL_peerCertificate()
         return Credential(

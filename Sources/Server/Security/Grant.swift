@@ -1,12 +1,12 @@
-/// The rights of a request's sender.
+/// The permissions of a request's sender.
 public struct Grant: Hashable, Sendable {
     /// Each level includes the previous ones.
     public enum Rights: String, CaseIterable, Comparable, Codable, Sendable {
-        /// Values, lists, watches, and the state of the cluster.
+        /// Allows reading values, listing and watching keys, and viewing the cluster's state.
         case read
-        /// Allows puts, deletes and increments, too.
+        /// Also allows puts, deletes and increments.
         case write
-        /// Allows draining and removing nodes, too.
+        /// Also allows draining and removing nodes.
         case admin
 
         public static func < (one: Rights, other: Rights) -> Bool { one.rank < other.rank }
@@ -20,17 +20,17 @@ public struct Grant: Hashable, Sendable {
         }
     }
 
-    /// The processes of the cluster for which the sender may speak.
+    /// The cluster processes on whose behalf the sender may act.
     private enum Processes: Hashable {
         case none
         case named([String])
         case all
     }
 
-    /// The name of the token or the process, for people.
+    /// The name of the token or the process, for display.
     public let name: String
     public let rights: Rights
-    /// The prefix of the permitted keys; empty: all.
+    /// The prefix of the permitted keys. Empty permits all keys.
     public let prefix: [UInt8]
     private let processes: Processes
 
@@ -46,16 +46,16 @@ public struct Grant: Hashable, Sendable {
         self.init(name: name, rights: rights, prefix: prefix, processes: .none)
     }
 
-    /// The grant of a process of the cluster whose certificate has these names: it sees the cluster's state, and speaks
-    /// for itself.
+    /// The grant of a cluster process whose certificate has these names. It may read the cluster's state, and act on
+    /// its own behalf.
     public static func process(_ names: [String]) -> Grant {
         Grant(name: names.first ?? "", rights: .read, prefix: [], processes: .named(names))
     }
 
-    /// A grant that covers no key, since no key has the byte 0xFF.
+    /// A grant that covers no key, because no key contains the byte 0xFF.
     public static let nothing = Grant(name: "", rights: .read, prefix: [0xFF], processes: .none)
 
-    /// A grant for every request, where no tokens are required.
+    /// A grant that permits every request, for servers that require no tokens.
     public static let everything = Grant(name: "", rights: .admin, prefix: [], processes: .all)
 
     /// Whether the grant covers the key `bytes`, or all keys with that prefix. O(prefix).
@@ -63,10 +63,10 @@ public struct Grant: Hashable, Sendable {
         prefix.isEmpty || bytes.starts(with: prefix)
     }
 
-    /// Whether the sender is a process of the cluster at all.
+    /// Whether the sender is any of the cluster's processes.
     public var isProcess: Bool { processes != .none }
 
-    /// Whether the sender is that process of the cluster.
+    /// Whether the sender is the cluster process `name`.
     public func isProcess(_ name: String) -> Bool {
         switch processes {
         case .none: false

@@ -34,7 +34,7 @@ struct OpenSSL {
         try require(["req", "-new"] + common + Self.newKey + ["-keyout", "\(stem).key", "-out", request])
         let signer =
             isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
-        // Before OpenSSL 3.4, no other subcommand can set the start.
+        // Before OpenSSL 3.4, no other subcommand can set the start date.
         let dates = [
             "-startdate", Self.date(order.validity.lowerBound), "-enddate", Self.date(order.validity.upperBound),
         ]

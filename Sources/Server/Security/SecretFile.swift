@@ -3,10 +3,11 @@ internal import Glibc
 internal import KVProtocols
 internal import KVSystem
 
-/// Files that nobody but their owner may read.
+/// Files that only their owner may read.
 enum SecretFile {
-    /// Replaces `path` by a new file, so that readers see either the old content or the new. Durable on return.
-    /// The new file keeps the old one's owner, group and mode, so a server can still read it after root has changed it.
+    /// Atomically replaces `path` with a new file, so that readers see either the old content or the new. Durable on
+    /// return. The new file keeps the old one's owner, group and mode, so a server can still read it after root has
+    /// changed it.
     static func write(_ content: Data, to path: String) throws {
         do {
             try FileReplacement.write(Array(content), to: path, keepingPermissions: true)
@@ -22,11 +23,11 @@ enum SecretFile {
         }
     }
 
-    /// Checks the permissions of a private key. They vary with containers: Compose keeps the owner and mode of the
-    /// host's file, Kubernetes links to files of root that a group or everybody may read.
-    /// - Parameter user: who reads it.
-    /// - Returns: a warning for people, though the file is used.
-    /// - Throws: when this process can't read it, or it belongs to this user and others may read it.
+    /// Checks the permissions of a private key. They vary in containers: Compose keeps the owner and mode of the host's
+    /// file, and Kubernetes links to root-owned files that are group- or world-readable.
+    /// - Parameter user: the user that reads the file.
+    /// - Returns: a warning for the operator, if any. The file is still used.
+    /// - Throws: if this process cannot read the file, or if it belongs to this user and other users can read it.
     static func check(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
         let file = try inspect(path)
         let isOwn = file.st_uid == user && user != 0
@@ -38,8 +39,8 @@ enum SecretFile {
         return "\(path) is accessible to every user of this machine; restrict it with chmod 640 or a stricter mode"
     }
 
-    /// The file behind `path`, whatever links lead there.
-    /// - Throws: when it is missing or can't be read, with what would help.
+    /// The status of the file at `path`, following symbolic links.
+    /// - Throws: if the file is missing or unreadable. The error suggests a fix.
     @discardableResult
     static func inspect(_ path: String) throws(SecurityError) -> stat {
         var file = stat()
@@ -65,11 +66,12 @@ enum SecretFile {
         return file
     }
 
-    /// Changes whenever the file behind the path does, also when a link on the way leads elsewhere, which is how
-    /// Kubernetes renews secrets. Includes permissions, so that an unreadable file is retried after chown or chmod.
+    /// A value that changes whenever the file at `path` does, including when a symbolic link in the path is retargeted,
+    /// which is how Kubernetes renews secrets. Includes permissions, so that an unreadable file is retried after chown
+    /// or chmod.
     static func stamp(_ path: String) -> [Int64] {
         var file = stat()
-        guard stat(path, &file) == 0 else { return [] }  // a file that is gone differs from one that is there
+        guard stat(path, &file) == 0 else { return [] }  // a missing file differs from every existing one
         let time = file.st_mtim
         return [
             Int64(file.st_dev), Int64(file.st_ino), Int64(file.st_size), Int64(time.tv_sec), Int64(time.tv_nsec),

@@ -1,6 +1,6 @@
 internal import FoundationEssentials
 
-/// What is wrong with the security folder; `description` says what to do.
+/// A problem with the security directory. `description` includes the fix.
 public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible {
     public var path: String
     /// A clause whose subject is the path.

@@ -5,15 +5,15 @@ import KVProtocols
 import KVSystem
 import NIOSSL
 
-/// Creates the folder with the certificates and tokens of a cluster, using `openssl` for the certificates.
+/// Creates the directory that holds a cluster's certificates and tokens, using `openssl` for the certificates.
 ///
-/// `ca.crt` and `ca.key` are the authority, `NAME.crt` and `NAME.key` belong to each process, `tokens.json` is a
-/// `TokenFile`, and `admin.token` holds the first token.
+/// `ca.crt` and `ca.key` are the CA, `NAME.crt` and `NAME.key` belong to each process, `tokens.json` is a `TokenFile`,
+/// and `admin.token` holds the first token.
 public struct SecurityFolder: Sendable {
     /// A process that has a certificate.
     public struct Member: Sendable {
         public let name: String
-        /// Host names and addresses at which it is reached.
+        /// The host names and addresses at which it can be reached.
         public let hosts: [String]
 
         public init(name: String, hosts: some Sequence<String>) {
@@ -25,9 +25,9 @@ public struct SecurityFolder: Sendable {
     private static let authorityDays = 3_650
     private static let memberDays = 730
     package static let certificateLifetime = TimeInterval(memberDays * 24 * 3_600)
-    /// Certificates that expire within this time are renewed, and processes warn of them.
+    /// Certificates that expire within this time are renewed, and processes warn about them.
     public static let renewalTime: TimeInterval = 30 * 24 * 3_600
-    /// New certificates are valid this long before their creation, for machines whose clocks are behind this one's.
+    /// New certificates are backdated by this much, for machines whose clocks are behind this one's.
     private static let backdatingSeconds = 3_600
 
     public let path: String
@@ -40,7 +40,7 @@ public struct SecurityFolder: Sendable {
 
     public func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(path)/\(name)") }
 
-    /// Creates the folder so that only its owner can enter it.
+    /// Creates the directory, accessible only to its owner.
     public func create() throws(SecurityError) {
         do {
             try FileManager.default.createDirectory(
@@ -50,7 +50,7 @@ public struct SecurityFolder: Sendable {
         }
     }
 
-    /// A file that only its owner may read.
+    /// Writes a file that only its owner may read.
     public func write(_ text: String, to name: String) throws(SecurityError) {
         let file = "\(path)/\(name)"
         do {
@@ -60,7 +60,7 @@ public struct SecurityFolder: Sendable {
         }
     }
 
-    /// Creates the authority of one cluster, unless it exists.
+    /// Creates the cluster's CA, unless it exists.
     public func makeAuthority(cluster: String) throws(SecurityError) {
         guard !has("ca.crt") else { return }
         try makeAuthority(cluster: cluster, file: "ca")
@@ -71,7 +71,7 @@ public struct SecurityFolder: Sendable {
         ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
     }
 
-    /// Creates the CA that signs from now on, and keeps the others in `ca.crt`. Repeat it after an interruption.
+    /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. After an interruption, call it again.
     package func addAuthority(cluster: String) throws(SecurityError) {
         let old = try read("ca.crt")
         defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
@@ -105,8 +105,8 @@ public struct SecurityFolder: Sendable {
         try SecretFile.restrict("\(path)/\(file).key")
     }
 
-    /// - Parameter anew: whether to replace a certificate that is still valid for longer.
-    /// - Returns: whether one was created.
+    /// - Parameter anew: whether to replace a certificate that is not yet due for renewal.
+    /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, anew: Bool = false) throws(SecurityError) -> Bool {
         let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
         if !anew, has(certificate), has(key), try isGood(certificate) { return false }
@@ -129,11 +129,11 @@ public struct SecurityFolder: Sendable {
         return true
     }
 
-    /// A cluster rejects a certificate that starts before the one with which its node joined, and that one may not be
-    /// backdated. See `Credential.standing`.
+    /// Limits backdating when a certificate is replaced. A cluster rejects a certificate that starts before the one
+    /// with which its node joined, and that one might not have been backdated. See `Credential.standing`.
     private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
         let now = Int(Date().timeIntervalSince1970)
-        // There is nothing to follow if the file is missing or corrupt.
+        // If the file is missing or corrupt, there is no previous start date to respect.
         let previous: Int =
             file.flatMap { try? ClusterCertificates.certificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
         // A start that is far in the future came from a wrong clock, and no process has loaded that certificate.
@@ -141,7 +141,7 @@ public struct SecurityFolder: Sendable {
         return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
     }
 
-    /// The member's host names and addresses at which clients would reject its certificate.
+    /// The member's host names and addresses for which its certificate is not valid.
     package func missingHosts(of member: Member) throws(SecurityError) -> [String] {
         let chain: [NIOSSLCertificate] = try ClusterCertificates.certificates("\(path)/\(member.name).crt")
         return member.hosts.filter { !CertifiedHosts(chain[0]).contains($0) }

@@ -2,7 +2,8 @@ internal import FoundationEssentials
 import KVEssentials
 package import KVProtocols
 
-/// `tokens.json` in the security folder: the tokens' rights. It holds hashes, from which no token can be derived.
+/// `tokens.json` in the security directory, which lists the tokens and their permissions. It holds only hashes, from
+/// which no token can be derived.
 public struct TokenFile: Sendable {
     public struct Entry: Codable, Hashable, Sendable {
         public var name: String
@@ -70,7 +71,7 @@ public struct TokenFile: Sendable {
         entries.append(entry)
     }
 
-    /// - Returns: whether there was one.
+    /// - Returns: whether an entry with that name existed.
     public mutating func remove(_ name: String) -> Bool {
         let count = entries.count
         revoke(entries.filter { $0.name == name }.map(\.token))
@@ -83,7 +84,7 @@ public struct TokenFile: Sendable {
         revoked = Set(revoked + tokens.map(\.fingerprint)).sorted()
     }
 
-    /// Replaces the file as a whole; running servers apply it within seconds.
+    /// Replaces the whole file. Running servers apply it within seconds.
     public func write(to path: String) throws(SecurityError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]

@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import NIOSSL
 
-/// A TLS handshake in memory. It applies the checks of real connections, so none of them is written a second time.
+/// An in-memory TLS handshake. It applies the same checks as real connections, so none of them has to be reimplemented.
 enum TrialHandshake {
     /// Enough for every flight of TLS 1.3, with a retry.
     private static let rounds = 4

@@ -42,7 +42,8 @@ func addRoutes(to router: Router<BasicRequestContext>, store: StoreClient) {
     router.get("statistics") { _, _ in try await store.get("statistics", as: Statistics.self) }
 }
 
-/// Tells a client whether it may retry: after 503 nothing was written, whereas after 504 the write may take effect.
+/// Maps store errors to statuses that show a client whether it may retry: after 503 nothing was written, whereas after
+/// 504 the write may take effect.
 struct StoreErrors<Context: RequestContext>: RouterMiddleware {
     func handle(
         _ request: Request, context: Context, next: (Request, Context) async throws -> Response

@@ -6,7 +6,7 @@ struct Statistics: ResponseCodable {
     var sessions: Int
     var countedBy: String
 
-    /// Counts the sessions every second, on the instance that leads.
+    /// Counts the sessions every second, on the leader instance.
     static func election(on instance: String, store: StoreClient) -> LeaderElection {
         LeaderElection("leader", store: store, label: instance) { _ in
             while true {

@@ -52,14 +52,14 @@ public final class HeldLock: Sendable {
 
     package var notOwnerError: StoreError { loss("its key expired, or was deleted or overwritten") }
 
-    /// An owner is a random ID, a space and the label.
+    /// Extracts the label. An owner value consists of a random ID, a space and the label.
     package static func label(ofOwner owner: [UInt8]) -> String {
         String(decoding: owner.drop { $0 != UInt8(ascii: " ") }.dropFirst(), as: UTF8.self)
     }
 
     package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
         let key = try Arguments.key(name)
-        // Unmatched or empty braces would put the queue in another slot than the lock.
+        // Unmatched or empty braces would put the queue in a different slot from the lock.
         let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
         let tag = key.bytes.drop { $0 != open }.dropFirst()
         let hasTag = tag.first != close && tag.contains(close)

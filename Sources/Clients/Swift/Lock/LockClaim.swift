@@ -75,11 +75,12 @@ struct LockClaim: Sendable {
     }
 
     mutating func join() async throws(StoreError) {
-        // After an unknown outcome, others may be waiting for the old place. Reusing it could form a cycle.
+        // After an unknown outcome, other waiters may be queued behind the old place. Reusing it could form a cycle.
         let stale = leaving
         let ticket = Self.randomID()
         self.ticket = ticket
-        // The get returns the previous tail. With compare-and-swap, each arrival would make all others retry.
+        // The get returns the previous tail. With compare-and-swap, each arrival would make all other arriving waiters
+        // retry.
         let last: Entry? = try await store.transaction(then: [.get(tail)] + entries(ticket) + stale).results[0].entry
         isQueued = true
         ahead = last.map { place($0.value) }
@@ -91,7 +92,8 @@ struct LockClaim: Sendable {
         try await store.transaction(if: [.value(tail, ticket)], then: entries, else: [entries[0]])
     }
 
-    /// Frees the lock and the place. Cancellation aborts it, so a cancellable caller must use a separate task.
+    /// Releases the lock and the place in the queue. Cancellation aborts it, so a cancellable caller must use a
+    /// separate task.
     func release(retryingFor limit: Duration) async -> HeldLock.Release {
         let deadline = ContinuousClock.now + limit
         var mayHaveDeleted = false
@@ -120,7 +122,7 @@ struct LockClaim: Sendable {
             do throws(StoreError) {
                 try await store.transaction(if: [.value(tail, ticket)], then: [.delete(tail)])
             } catch {
-                // The release is complete. A leftover tail blocks nobody and expires.
+                // The release is complete. A leftover tail blocks no waiter, and expires.
             }
         }
         return done.isCommitted

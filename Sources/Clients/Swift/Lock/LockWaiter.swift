@@ -26,7 +26,7 @@ struct LockWaiter {
                 progressAt = .now
             } catch {
                 if error.mayHaveHappened { mayHaveWritten = true }
-                // A queued waiter outlasts outages, but a wrong address must be reported.
+                // A queued waiter keeps waiting through outages, but a wrong address must be reported.
                 let hasTime = (claim.isQueued && !isLast) || ContinuousClock.now < progressAt + timeout
                 guard error.isTemporary, hasTime else {
                     // If this fails too, the keys expire, and the first error is the one to report.

@@ -1,6 +1,6 @@
 internal import KVProtocols
 
-/// Sends the requests that a session's ledger asks for.
+/// Sends the requests that a session's ledger produces.
 struct SessionKeeper: Sendable {
     let ledger: Monitor<SessionLedger>
     private let connection: any StoreConnection
@@ -12,7 +12,7 @@ struct SessionKeeper: Sendable {
         ledger = Monitor(SessionLedger(ttl: ttl))
     }
 
-    /// The timeout of a renewal or delete. After a hung node, it leaves time for a whole request to another.
+    /// The timeout of a renewal or delete. If a node hangs, it leaves time for a whole request to another node.
     private var requestLimit: Duration { min(ttl / 4, connection.timeout / 2) }
 
     /// Reads the ledger with overdue keys marked as lost, so that a loss never depends on a timer or a response.

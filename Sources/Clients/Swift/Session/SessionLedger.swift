@@ -19,7 +19,7 @@ struct SessionLedger: Sendable {
         var isRetry = false
         /// Whether a renewal with this receipt has an unknown outcome.
         var isInDoubt = false
-        /// The program has deleted the key, so it is neither renewed nor reported.
+        /// The application has deleted the key, so it is neither renewed nor reported.
         var isAbandoned = false
         var failure: StoreError?
     }
@@ -48,7 +48,7 @@ struct SessionLedger: Sendable {
         for key in holdings.filter({ $0.value.deadline <= now }).keys.sorted() { lose(key, .unconfirmed) }
     }
 
-    /// The puts of as many idle keys as fit one request.
+    /// Returns the puts of as many idle keys as fit in one request.
     mutating func beginPuts(_ values: [Key: [UInt8]], _ now: Instant) -> Result<[SessionStep], StoreError> {
         expire(now)
         guard !isClosed else { return .failure(StoreError(.invalid, "the session has ended; start another one")) }
@@ -65,7 +65,7 @@ struct SessionLedger: Sendable {
         return .success(begin(steps))
     }
 
-    /// A regular renewal takes all keys along, so that they share one request from then on.
+    /// A regular renewal includes all idle keys, so that they share one request from then on.
     mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
         expire(now)
         let idle = renewable

@@ -3,14 +3,15 @@ internal import KVProtocols
 extension StoreClient {
     /// Runs `body` with a session, which keeps its keys alive until `body` returns or throws, and then deletes them.
     ///
-    /// A lost key does not cancel `body`: use `StoreSession.waitForLoss()`. Deleting is tried for the client's timeout
-    /// or the TTL, whichever is less. Keys that remain then expire, and the result of `body` is still returned.
+    /// A lost key does not cancel `body`: use `StoreSession.waitForLoss()`. Deletion is retried for the client's
+    /// timeout or the TTL, whichever is less. Any remaining keys then expire, and the result of `body` is still
+    /// returned.
     ///
     /// Cost: one request every third of the TTL, with a write for each key. Renewals change the keys' versions.
     /// - Parameters:
-    ///   - ttl: the time until the keys of a crashed program expire, from 1 second to 24 hours.
+    ///   - ttl: the time until the keys of a crashed process expire, from 1 second to 24 hours.
     ///   - body: the work during which the keys exist.
-    /// - Throws: `StoreError` of the kind `invalid` for a TTL out of bounds, or the error of `body`.
+    /// - Throws: `StoreError` of the kind `invalid` if the TTL is out of range, or the error of `body`.
     public nonisolated(nonsending) func withSession<Value>(
         ttl: Duration = .seconds(10), _ body: nonisolated(nonsending) (StoreSession) async throws -> Value
     ) async throws -> Value {
@@ -49,10 +50,10 @@ public final class StoreSession: Sendable {
         try await put(pairs: [(key, Array(value))])
     }
 
-    /// As `put` with bytes, for text as UTF-8.
+    /// Like `put` with bytes, for text as UTF-8.
     public func put(_ key: String, _ text: String) async throws(StoreError) { try await put(key, text.utf8) }
 
-    /// As `put` with bytes, in the format of `StoreClient.put(_:value:ttl:_:)`.
+    /// Like `put` with bytes, in the format of `StoreClient.put(_:value:ttl:_:)`.
     public func put(_ key: String, value: some Encodable) async throws(StoreError) { try await put([key: value]) }
 
     /// Puts several keys, in one request for each 512 KiB. It is not atomic: after an error, `holds` shows which keys
@@ -96,7 +97,7 @@ public final class StoreSession: Sendable {
         return nil
     }
 
-    /// Until when all keys are confirmed. It is the present if one is lost, or if there are none.
+    /// The time until which all keys are confirmed. It is the current time if a key is lost, or if there are no keys.
     package var deadline: ContinuousClock.Instant { keeper.current { $0.lost.isEmpty ? $0.deadline : nil } ?? .now }
 
     package func put(pairs: [(String, [UInt8])]) async throws(StoreError) { try await keeper.put(Self.values(pairs)) }

@@ -31,13 +31,13 @@ extension StoreClient {
     }
 }
 
-/// A copy in memory of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
+/// An in-memory copy of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
 ///
-/// It follows the cluster with a delay, so reads are not linearizable. Between resets of its watch, no key goes back to
-/// an older version. During an outage it keeps its last state.
+/// It lags behind the cluster, so reads are not linearizable. Between resets of its watch, no key goes back to an older
+/// version. During an outage it keeps its last state.
 ///
-/// Iterating gives the present snapshot, and another whenever the keys or `isCurrent` have changed. A slow reader skips
-/// to the latest. The iteration ends with the view or on cancellation, and throws if an error ended the view.
+/// Iterating yields the current snapshot, and another whenever the keys or `isCurrent` have changed. A slow reader
+/// skips to the latest. The iteration ends with the view or on cancellation, and throws if an error ended the view.
 public struct LiveView: AsyncSequence, Sendable {
     public typealias Element = ViewSnapshot
     public typealias Failure = StoreError

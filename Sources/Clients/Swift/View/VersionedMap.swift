@@ -1,8 +1,8 @@
 internal import KVProtocols
 
-/// Keys that only move to newer versions, in whichever order listings and repeated events arrive.
+/// A map whose keys only move to newer versions, regardless of the order in which listings and repeated events arrive.
 struct VersionedMap: Sendable {
-    /// An allowance for the bookkeeping of each key.
+    /// The estimated memory overhead of each key.
     private static let overheadBytes = 128
 
     private(set) var entries: [[UInt8]: Entry] = [:]

@@ -2,14 +2,14 @@
 ///
 /// Watches do not report the renewals of sessions, so the `version` and `expiresAt` of their keys may be out of date.
 public struct ViewSnapshot: Sendable {
-    /// By the bytes of the key, because different keys can be equal as Swift strings.
+    /// Indexed by the key's bytes, because different keys can be equal as Swift strings.
     let byKey: [[UInt8]: Entry]
     /// Whether the view was following all changes. If not, this is its last known state.
     public let isCurrent: Bool
 
     public var count: Int { byKey.count }
 
-    /// In the order of the keys' bytes. Cost: O(n log n).
+    /// Sorted by key, in byte order. Cost: O(n log n).
     public var entries: [Entry] { byKey.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value) }
 
     /// The entry of a whole key, including the prefix. Cost: O(1).

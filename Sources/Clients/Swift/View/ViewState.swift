@@ -1,17 +1,18 @@
 /// The rules of a live view, without I/O or a clock.
 ///
-/// A listing is not a snapshot: it can have half of a transaction, and be ahead of the stream. After a reset, the
-/// listing and the events are therefore merged out of sight. The result is published when a stream that was opened
-/// after the listing has caught up. The earlier stream cannot show that, because its heartbeats may be older.
+/// A listing is not a snapshot: it can contain half of a transaction, and be ahead of the stream. After a reset, the
+/// listing and the events are therefore merged without being published. The result is published when a stream that was
+/// opened after the listing has caught up. The earlier stream cannot prove that, because its heartbeats may predate the
+/// listing.
 struct ViewState: Sendable {
     enum Phase: Sendable {
         case awaitingReset, listing
-        /// The listing is complete, and the stream is older.
+        /// The listing is complete, but the current stream was opened before it completed.
         case listed
         case catchingUp, following
     }
 
-    /// The readers' state has changed if this has.
+    /// Changes whenever the state that readers see changes.
     struct Revision: Equatable, Sendable {
         let changes: Int
         let isCurrent: Bool
@@ -29,7 +30,7 @@ struct ViewState: Sendable {
     private var isCaughtUp = false
 
     private(set) var phase = Phase.awaitingReset
-    /// Identifies the listing that is wanted.
+    /// The number of resets, which identifies the listing that is currently needed.
     private(set) var resets = 0
     private(set) var position: String?
     private(set) var needsNewStream = false
@@ -51,7 +52,7 @@ struct ViewState: Sendable {
 
     func wantsListing(_ reset: Int) -> Bool { phase == .listing && reset == resets && !isEnded }
 
-    /// Call it before connecting. Returns the position to resume at.
+    /// Call before connecting. Returns the position to resume from.
     mutating func beginStream() -> String? {
         stream += 1
         needsNewStream = false

@@ -7,9 +7,9 @@ import KVOperations
 import KVProtocols
 import KVService
 
-/// The calls with several operations.
+/// Calls that carry several operations.
 extension LocalConnection {
-    /// A checked operation of a batch or a transaction.
+    /// A validated operation of a batch or a transaction.
     private struct Item: BatchPart {
         let key: String
         private let place: Key
@@ -35,7 +35,7 @@ extension LocalConnection {
             if case .put(let value, _) = action { place.bytes.count + value.count } else { place.bytes.count }
         }
 
-        /// Its TTL counts from now.
+        /// The operation, with its TTL measured from now.
         var operation: Operation {
             switch action {
             case .get: .get(place)

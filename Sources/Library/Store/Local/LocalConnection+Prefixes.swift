@@ -5,7 +5,7 @@ import KVNodeHTTP
 import KVProtocols
 import KVService
 
-/// The calls for all keys with a prefix.
+/// Calls for all keys with a prefix.
 extension LocalConnection {
     /// The cursor is the key after which the page starts.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {

@@ -7,9 +7,9 @@ import KVProtocols
 import KVSecurity
 import KVService
 
-/// Reaches a cluster through the `KeyService` of a node in this process. This file has the calls for one key.
+/// Connects to a cluster through the `KeyService` of a node in this process. This file holds the single-key calls.
 struct LocalConnection: StoreConnection {
-    /// One try of a call.
+    /// One attempt of a call.
     struct Attempt: Sendable {
         let listener: LocalListener
         let limit: Duration
@@ -21,11 +21,11 @@ struct LocalConnection: StoreConnection {
     private struct Receiver: AnswerReceiver {
         let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
 
-        /// The value belongs to the host from here on, so its lease can end.
+        /// The host application owns the value from here on, so its lease can be released.
         func receive(_ answer: Answer, lease: MemoryLease?) { completion(.success(answer.outcome)) }
     }
 
-    /// The host can read the node's files and keys anyway.
+    /// Grants admin permission, because the host application can read the node's files and keys anyway.
     static let grant = Grant(name: "host", rights: .admin)
 
     let frontEnd: LocalFrontEnd
@@ -35,7 +35,7 @@ struct LocalConnection: StoreConnection {
 
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 
-    /// Repeats `body` by the same rules as a remote call.
+    /// Retries `body` by the same rules as a remote call.
     func retrying<Value>(
         isWrite: Bool, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
@@ -53,7 +53,7 @@ struct LocalConnection: StoreConnection {
         }
     }
 
-    /// - Parameter operation: called for each attempt, because a TTL counts from then.
+    /// - Parameter operation: called for each attempt, because a TTL is measured from the time of the attempt.
     private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
         try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let operation = operation()

@@ -7,14 +7,14 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// The host program's way into its node. It outlives the node's restarts, each of which has its own listener.
+/// The host application's interface to its node. It outlives the node's restarts, each of which has its own listener.
 final class LocalFrontEnd: NodeHost {
     private struct State {
         var listener: LocalListener?
         var delay: NodeCondition?
     }
 
-    /// A program's author runs no controller, so the node's own reason does not tell them what to check.
+    /// An application developer does not run a controller, so the node's own reason does not show them what to check.
     private static let foundingHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 
@@ -27,7 +27,7 @@ final class LocalFrontEnd: NodeHost {
 
     init(node: String, hasNoPredecessor: Bool) { (self.node, self.hasNoPredecessor) = (node, hasNoPredecessor) }
 
-    /// `nil` unless the node serves.
+    /// `nil` unless the node is serving.
     var listener: LocalListener? { state.locked { $0.listener } }
 
     func listener(for service: KeyService, checks: HostChecks) -> any Service {
@@ -38,7 +38,7 @@ final class LocalFrontEnd: NodeHost {
 
     func startIsDelayed(by condition: NodeCondition) { state.locked { $0.delay = condition } }
 
-    /// Forgets the last run.
+    /// Clears the state of the last run.
     func reset() {
         state.locked { $0 = State() }
         isStopping.store(false, ordering: .relaxed)
@@ -47,7 +47,7 @@ final class LocalFrontEnd: NodeHost {
     /// Takes the instance out of service. Calls still work.
     func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
-    /// - Throws: an error that permits a retry, unless the node serves.
+    /// - Throws: a retryable error, unless the node is serving.
     func openListener(isWrite: Bool) throws(StoreError) -> LocalListener {
         if let listener { return listener }
         let cause = state.locked { $0.delay }.map { ": \($0.message)" }

@@ -5,8 +5,8 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// Admits the host's calls to one run of a node, as a socket would for a remote client: it ends a call at its deadline
-/// even if the node is blocked, and keeps the node from stopping under calls in progress.
+/// Admits the host application's calls to one run of a node, as a socket would for a remote client. It times a call out
+/// at its deadline even if the node is blocked, and keeps the node from stopping while calls are in progress.
 final class LocalListener: Service {
     /// One timer for all calls is cheaper than one for each. A call can overrun its deadline by this much.
     private static let sweepInterval = Duration.milliseconds(100)
@@ -93,7 +93,7 @@ final class LocalListener: Service {
         return try await outcome.wait { .cancellation(isWrite: isWrite, isSent: true) }.get()
     }
 
-    /// Like `call`, for the service's asynchronous methods. `body` runs to its end even if the caller stops waiting.
+    /// Like `call`, for the service's asynchronous methods. `body` runs to completion even if the caller stops waiting.
     func perform<Value: Sendable>(
         isWrite: Bool, within limit: Duration,
         _ body: @escaping @Sendable (KeyService) async throws(ServiceError) -> Value

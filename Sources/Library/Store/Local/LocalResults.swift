@@ -25,8 +25,8 @@ extension StoreError {
 }
 
 extension BatchResult {
-    /// What became of one operation. An absent key is not an error.
-    /// - Parameter isAlone: whether it was a call of its own, whose error also has the key's version.
+    /// The result of one operation. An absent key is not an error.
+    /// - Parameter isAlone: whether the operation was a single call, whose error also includes the key's version.
     init(_ outcome: Outcome, of operation: Operation, isAlone: Bool = false) {
         do throws(Problem) {
             switch (try StatusMapping.success(of: Answer(outcome: outcome, leader: nil), to: operation), operation) {

@@ -28,7 +28,8 @@ extension LocalConnection {
     }
 }
 
-/// The items between a watch's node and its reader. It is small, because the node also queues for a paused reader.
+/// Buffers the items between a watch's node and its reader. It is small, because the node also queues items for a
+/// paused reader.
 private final class WatchQueue: Sendable {
     typealias Report = (items: [WatchItem], bytes: Int)
 
