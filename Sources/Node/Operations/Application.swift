@@ -9,16 +9,16 @@ package protocol PartitionApplication: AnyObject {
     /// Called after requests or outcomes have arrived, and at least every 50 ms. Only here, and after offloaded work,
     /// may the application submit operations.
     func advance()
-    /// Whether a planned leadership transfer should wait for a moment, as of the last `advance`.
+    /// Whether a planned leadership transfer should be delayed briefly, as of the last `advance`.
     var delaysHandOver: Bool { get }
     /// The leadership has ended. Later operations are rejected.
     func stop()
 }
 
-/// Names a leadership that has ended, to the one that follows it.
+/// Identifies a leadership that has ended, so that its successor can refer to it.
 package struct LeadershipEnd: Hashable, Sendable {
     package let ballot: Ballot
-    /// Of the partition's membership.
+    /// The epoch of the partition's membership.
     package let epoch: UInt64
 
     package init(ballot: Ballot, epoch: UInt64) { (self.ballot, self.epoch) = (ballot, epoch) }
@@ -41,25 +41,25 @@ package protocol PartitionReader: AnyObject {
     /// The records of the first keys: at least one, and further ones up to 4 MiB. An unreadable record is `nil`.
     /// - Throws: if the node is stopping.
     func read(_ keys: [Key]) throws -> [Record?]
-    /// One page of live keys, and the last key examined, or `nil` at the end. `nil` if a record is unreadable.
-    /// - Parameter wall: the time by which the caller judges expiry, in milliseconds since 1970.
+    /// One page of live keys, and the last key examined (`nil` at the end). Returns `nil` if a record is unreadable.
+    /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
     /// - Throws: if the node is stopping.
     func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)?
 }
 
 /// One leadership of one partition, as its application sees it.
 package protocol ApplicationHost: AnyObject {
-    /// The time of the current turn: monotonic, and since 1970, in milliseconds.
+    /// The time of the current turn in milliseconds: `now` is monotonic, and `wall` counts from 1970.
     var now: UInt64 { get }
     var wall: UInt64 { get }
-    /// For the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
+    /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
     var areReadsSlow: Bool { get }
     /// The cluster level, as far as the node knows.
     var level: Int { get }
     /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
     var acceptsReclaimNotes: Bool { get }
-    /// Whether the write buffer is full and the backend is emptying it, so that rejected writes will fit later.
+    /// Whether the write buffer is full and is being flushed to the backend, so that rejected writes will fit later.
     var isFlushingBacklog: Bool { get }
 
     /// Whether the key belongs to the partition.
@@ -68,25 +68,26 @@ package protocol ApplicationHost: AnyObject {
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void)
     /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. The application
     /// must not touch the state that `work` uses in between. If no thread can be started, only `completion` is called.
-    /// - Returns: a function after which the reads of `work` throw. Reading no keys is a cheap way to check that.
+    /// - Returns: a function that cancels `work` by making its reads throw. Reading no keys is a cheap way to check for
+    ///   that.
     @discardableResult
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void
 
-    /// Stops the clock by which the keys with this prefix expire, for the application's own operations and for
-    /// background expiry. It runs again after `releaseExpiry`, or after a few seconds.
+    /// Pauses the expiry clock of the keys with this prefix, for the application's own operations and for background
+    /// expiry. The clock resumes after `releaseExpiry`, or after a few seconds.
     func holdExpiry(of prefix: [UInt8])
     func releaseExpiry(of prefix: [UInt8])
     /// The keys with this leading hash tag, including its braces, that have expired under this node's leadership since
     /// the last call. They are kept for a few seconds.
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
-    /// Rises whenever the node has no memory to keep an expiration, whatever its tag.
+    /// Increases whenever the node has no memory to keep an expiration, regardless of its tag.
     var droppedExpirations: UInt64 { get }
 
     /// Whether the leadership is about to end as planned. It rejects new operations, but may yet continue.
     var isClosing: Bool { get }
     /// Set in `PartitionApplication.stop`, unless a key may still expire under this leadership.
     var end: LeadershipEnd? { get }
-    /// Whether no other leader has committed anything since then, and this one has kept all its expirations for the
+    /// Whether no other leader has committed anything since `end`, and this one has kept all its expirations for the
     /// application. `nil` while replicas have yet to respond.
     func directlyFollows(_ end: LeadershipEnd) -> Bool?
 }

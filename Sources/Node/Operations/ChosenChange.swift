@@ -1,10 +1,10 @@
 public import KVProtocols
 
-/// A change as watchers hear of it.
+/// A change as it is reported to watchers.
 public struct ChosenChange: Hashable, Sendable {
     public var key: Key
     public var record: Record
-    /// The same for all changes of one transaction, which stand together: the version of the first.
+    /// Identifies the change's transaction by the version of its first change. A transaction's changes are consecutive.
     public var transaction: Version?
 
     public init(key: Key, record: Record, transaction: Version? = nil) {

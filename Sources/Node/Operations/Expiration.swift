@@ -18,6 +18,6 @@ package struct Expiration: Hashable, Sendable {
         self.value = key.bytes.count > Self.longKeyBytes ? Array((value() ?? []).prefix(Self.valueBytes)) : []
     }
 
-    /// About its size in memory.
+    /// Its approximate size in memory.
     package var bytes: Int { key.bytes.count + value.count + 64 }
 }

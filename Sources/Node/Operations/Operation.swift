@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// A client's request about one key, or about a partition as a whole.
+/// A client's request for one key, or for a partition as a whole.
 public enum Operation: Hashable, Sendable {
     case get(Key)
     /// Writes a value. `expiresAt` is in milliseconds since 1970; 0 means never. See also `keptExpiry`.
@@ -10,18 +10,18 @@ public enum Operation: Hashable, Sendable {
     /// absent or has expired: an existing value keeps its expiry, or stays without one.
     case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
-    /// Answered with `.passed` once this leader was confirmed after the operation arrived, and everything proposed
-    /// before it is chosen: whatever its store showed at that moment was the newest. Refused with `.electing` while not
-    /// every key is known.
+    /// Returns `.passed` once this leader has been confirmed after the operation arrived, and all earlier proposals are
+    /// chosen. This proves that the records in its store at that moment were the newest. Rejected with `.electing`
+    /// until every key is known.
     case barrier
 
     /// The speed that timeouts allow for: a large write crosses two links, which may be as slow as 10 Mbit/s.
     package static let slowestBytesPerMillisecond = 500
 
-    /// As the `expiresAt` of a put: the expiry of the value that it replaces, if any. Since level 10.
+    /// As the `expiresAt` of a put, keeps the expiry of the replaced value, if any. Since level 10.
     @inlinable public static var keptExpiry: UInt64 { .max }
 
-    /// Whether the operation may change something: a lost answer then makes its outcome unknown.
+    /// Whether the operation may change data. If so, a lost response makes its outcome unknown.
     @inlinable public var isWrite: Bool {
         switch self {
         case .get, .barrier: false
@@ -54,7 +54,7 @@ public enum Operation: Hashable, Sendable {
     }
 }
 
-/// The condition of a write, judged against the key's newest proposed record.
+/// The condition of a write, evaluated against the key's newest proposed record.
 public enum Condition: Hashable, Sendable {
     case none
     /// The key has a value (`If-Match: *`).
@@ -69,7 +69,7 @@ public enum Condition: Hashable, Sendable {
 }
 
 extension Condition {
-    /// - Parameter version: that of the key's value; `nil` when it has none, or an expired one.
+    /// - Parameter version: the version of the key's value; `nil` if it has no value, or an expired one.
     @inlinable public func holds(for version: Version?) -> Bool {
         switch self {
         case .none: true
@@ -81,18 +81,18 @@ extension Condition {
     }
 }
 
-/// The outcome of an operation. For writes, only `.written` and `.absent` promise that the result is durable on a write
-/// quorum.
+/// The outcome of an operation. For writes, only `.written` and `.absent` guarantee that the result is durable on a
+/// write quorum.
 public enum Outcome: Hashable, Sendable {
-    /// The answer to a get.
+    /// The result of a get.
     case value(Record)
     /// A get found nothing, or a conditional delete had nothing to delete.
     case absent
     case passed
     /// The write is durable on `acks` members, of which `required` were needed; `value` is the result of an increment.
     case written(Version, acks: Int, required: Int, value: Int64?)
-    /// Whether all tests held, and the outcomes of the branch that ran. Its writes are chosen: the register is durable
-    /// on a write quorum.
+    /// Whether all tests held, and the outcomes of the branch that ran. Its writes are chosen: the transaction record
+    /// is durable on a write quorum.
     case transacted(Bool, [Outcome])
     /// Nothing was written: the condition does not hold for the current version (`nil`: the key has no value).
     case conditionFailed(current: Version?)
@@ -115,7 +115,7 @@ extension Outcome {
     }
 
     /// Whether the outcome holds more than 16 KiB of values and wrote nothing, so that a node short of memory may
-    /// replace it with a refusal.
+    /// replace it with a rejection.
     @inlinable public var isLargeRead: Bool {
         guard valueBytes > 16 << 10 else { return false }
         guard case .transacted(_, let outcomes) = self else { return true }
@@ -123,11 +123,11 @@ extension Outcome {
     }
 }
 
-/// Why an operation was refused before anything was proposed.
+/// The reason why an operation was rejected before anything was proposed.
 public enum Refusal: Hashable, Sendable {
-    /// This member does not lead; `leader` is the one that it believes does.
+    /// This member is not the leader. `leader` is the node that it believes to be the leader.
     case notLeader(leader: NodeID?)
-    /// An election or a change of membership is in progress here; it is over soon.
+    /// An election or a membership change is in progress on this member, and will finish soon.
     case electing
     /// Fewer than `required` members can be reached.
     case noQuorum(reachable: Int, required: Int)
@@ -135,8 +135,8 @@ public enum Refusal: Hashable, Sendable {
     case overloaded
     /// The operation timed out before it could be proposed.
     case timeout
-    /// The disk of the leader is full, or those of so many members that no write quorum can store a value. Deletes and
-    /// repairs may still work.
+    /// The leader's disk is full, or so many members' disks are full that no write quorum can store a value. Deletes
+    /// and repairs may still work.
     case full
     /// The leader's own storage failed.
     case failed

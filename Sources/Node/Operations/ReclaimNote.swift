@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// A small record in which an application notes what it has to delete. A full disk accepts it like a delete, because
-/// the space could not be freed after a failover without it. Its key has `!r` after a leading hash tag.
+/// A small record in which an application notes the records that it has to delete. A full disk accepts it like a
+/// delete, because without it the space could not be freed after a failover. Its key has `!r` after a leading hash tag.
 public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
     /// The note named `!root` can have a bit for each of the writes of the largest request.
@@ -14,7 +14,8 @@ public enum ReclaimNote {
         return value.count <= maximumBytes ? name.starts(with: "}!r".utf8) : name.elementsEqual("}!root".utf8)
     }
 
-    /// Whether it can be the marker with which a restore pauses an application, before it deletes that one's records.
+    /// Whether the record could be the marker with which a restore pauses an application before deleting the
+    /// application's records.
     package static func isPause(_ key: Key, _ value: [UInt8]) -> Bool {
         value.count <= maximumPauseBytes && matches(key, value) && key.bytes.suffix(6).elementsEqual("}!root".utf8)
     }

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// Several operations on keys of one partition, all or nothing: `then` if every test holds, else `otherwise`.
+/// Operations on keys of one partition that are applied atomically: `then` if every test holds, and `otherwise` if not.
 public struct Transaction: Hashable, Sendable {
     public struct Test: Hashable, Sendable {
         public enum Expectation: Hashable, Sendable {
@@ -33,9 +33,9 @@ public struct Transaction: Hashable, Sendable {
     /// Gets, puts, deletes and increments without conditions; at most one get and one write of each key.
     public let then: [Operation]
     public let otherwise: [Operation]
-    /// All keys that it names, each once, ascending.
+    /// All keys that the transaction names, in ascending order and without duplicates.
     public let keys: [Key]
-    /// Those of `keys` on which the outcome depends. The others are only overwritten.
+    /// Those of `keys` on which the outcome depends. The remaining keys are only overwritten.
     package let inputKeys: [Key]
     /// A stricter limit than `maximumReadBytes`, which also applies to a single value. The sender sets it to the memory
     /// that it has reserved for the response. Must be `nil` below `ClusterLevel.transactionLimits`.

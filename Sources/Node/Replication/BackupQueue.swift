@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The numbered records of a scan that its client has not acknowledged.
 struct BackupQueue: Sendable {
-    /// A larger record has a reply of its own.
+    /// The size limit of a reply. A larger record is sent in a reply of its own.
     private static let replyBytes = 1 << 20
 
     private var records: [KeyRecord] = []

@@ -1,6 +1,7 @@
-/// Decides which scan gives way when a node has too many.
+/// Decides which scan is dropped when a node has too many.
 package struct BackupRank: Comparable, Sendable {
-    /// A client that downloads is never idle for this many milliseconds.
+    /// The idle time, in milliseconds, after which a scan counts as abandoned. An active client is never idle this
+    /// long.
     private static let abandonedAfter: UInt64 = 10_000
 
     private let priority: Int
@@ -8,7 +9,7 @@ package struct BackupRank: Comparable, Sendable {
     private let reader: UInt64?
     var usedAt: UInt64
 
-    /// Writers come before read-only tokens, and among both, scans of all keys come first.
+    /// Clients with write permission rank above read-only tokens. Within each group, scans of all keys rank higher.
     package init(_ request: BackupRequest, now: UInt64) {
         priority = (request.cursor == .writerStart ? 2 : 0) + (request.prefix.isEmpty ? 1 : 0)
         reader = request.cursor.flatMap { $0.isStart && $0 != .writerStart ? $0.offset : nil }
@@ -27,7 +28,7 @@ package struct BackupRank: Comparable, Sendable {
         return own
     }
 
-    /// Whether a new scan with this rank may take the place of the other.
+    /// Whether a new scan with this rank may replace `other`.
     package func displaces(_ other: BackupRank) -> Bool {
         other.priority < priority || other.priority == priority && usedAt >= other.usedAt + Self.abandonedAfter
     }

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// All writes that have a version at one moment. Those of a transaction get their versions together.
+/// The point in time of a backup: it includes every write that had a version at that moment. A cut never splits a
+/// transaction, because its writes get their versions together.
 struct BackupCut: Sendable {
     private let next: Version
     /// Milliseconds since 1970. Expiry is evaluated at this time for the whole scan.
@@ -56,7 +57,8 @@ struct BackupScan: Sendable {
     /// Whether the scan holds records or may still queue some.
     var isActive: Bool { failure == nil && !(isScanned && queue.isEmpty) }
 
-    /// Must be called before the key's record is replaced by one with `version`.
+    /// Queues the key's current record if the scan still needs it. Must be called before the record is replaced by one
+    /// with `version`.
     mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
         // A write within the cut completes a transaction or repairs a record, and the scan reads it later.
         guard failure == nil, !isScanned, isAhead(key), key.bytes.starts(with: prefix), !cut.includes(version) else {
@@ -77,7 +79,7 @@ struct BackupScan: Sendable {
     ) -> BackupReply {
         if let failure { return BackupReply(failure) }
         let offset = request.cursor?.offset ?? 0
-        // A delayed duplicate also ends here, so the scan itself must survive.
+        // A delayed duplicate request also fails this check, so the scan itself must survive.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
         let (before, rangesBefore) = (position, awaitedRanges)
         if offset == queue.firstUnsent, held.map(cut.includes) != true {
@@ -112,7 +114,7 @@ struct BackupScan: Sendable {
         }
     }
 
-    /// Returns whether it got through all entries.
+    /// Queues the records of these entries. Returns whether it processed all of them.
     private mutating func copy(_ entries: [WalkPage.Entry], integrity: inout Integrity, store: some ReplicaStore)
         -> Bool
     {

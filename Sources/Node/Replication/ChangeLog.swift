@@ -1,16 +1,16 @@
 import KVProtocols
 
-/// A leader's log of the last chosen changes of its partition, for watchers. It is created when somebody first asks and
-/// dropped when nobody does any more.
+/// A leader's log of the most recently chosen changes in its partition, for watchers. It is created on the first watch
+/// request, and dropped when the requests stop.
 ///
-/// Proposals are reported in the order of their numbers, whatever order they were chosen in, so a single version states
-/// a watcher's position. The log is bounded; older changes are recovered from what the node remembers
-/// (`PartitionMachine.recover`).
+/// Proposals are reported in sequence order, regardless of the order in which they were chosen, so a single version
+/// identifies a watcher's position. The log is bounded; older changes are recovered from the node's recent changes
+/// (`Leadership.recover`).
 struct ChangeLog: Sendable {
     static let maximumEntries = 1_024
-    /// The limit of bytes in keys and values. The newest entry is kept whatever its length.
+    /// The limit for the total size of keys and values. The newest entry is kept regardless of its size.
     static let maximumBytes = 256 << 10
-    /// The time in milliseconds without a question after which nobody seems to watch any more.
+    /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
     /// The log contains every chosen change with a higher version than this, up to `next`.
@@ -18,27 +18,27 @@ struct ChangeLog: Sendable {
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
-    /// The number of the next proposal to report: all before it are chosen.
+    /// The sequence number of the next proposal to report. All earlier proposals are chosen.
     private(set) var next: UInt64
-    /// Nothing is reported before the proposals up to this one are chosen: they replaced records that can't be reported
-    /// any more.
+    /// Nothing is reported until the proposals up to this one are chosen, because they replaced records that can no
+    /// longer be reported.
     let silentUpTo: UInt64
     private(set) var askedAt: UInt64
     private var prefixes = WatchedPrefixes()
-    /// Versions of leaders that are unknown here, each with the confirmation round that shows whether there is such a
-    /// leader.
+    /// Watchers' versions that name an unknown later leader, each with the confirmation round that will show whether
+    /// that leader exists.
     private(set) var doubted: [Version: UInt64] = [:]
     private static let maximumDoubted = 256
-    /// Whether the log exists only in case the previous leader's arrives.
+    /// Whether the log exists only so that it can continue the previous leader's log, if that arrives.
     var isProvisional = false
     /// The last version of each earlier leader whose log this one continues.
     private var ends: [Version] = []
     private static let maximumEnds = 16
 
     /// - Parameters:
-    ///   - ballot: the leader's own.
-    ///   - next: its first proposal that is not chosen, or the next one that it will make.
-    ///   - proposed: the last proposal that it made.
+    ///   - ballot: the leader's ballot.
+    ///   - next: the leader's first unchosen proposal, or its next proposal if all are chosen.
+    ///   - proposed: the leader's last proposal.
     init(ballot: Ballot, next: UInt64, proposed: UInt64, now: UInt64) {
         floor = Version(ballot: ballot, sequence: proposed)
         self.next = next
@@ -48,9 +48,9 @@ struct ChangeLog: Sendable {
 
     var isSilent: Bool { next <= silentUpTo }
 
-    /// Notes a question for the changes of the keys with this prefix.
+    /// Records a watch request for the keys with this prefix.
     mutating func watch(_ prefix: [UInt8], now: UInt64) {
-        // Once a second is often enough to look through all prefixes.
+        // Checking all prefixes once a second is enough.
         if now / 1_000 != askedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
         askedAt = now
         prefixes.watch(prefix, floor: floor, now: now)
@@ -61,10 +61,11 @@ struct ChangeLog: Sendable {
         doubted[version] = round
     }
 
-    /// Forgets a doubted version once the answer is known: the answer holds for one question only.
+    /// Forgets a doubted version once it has been checked, because the result is valid for one request only.
     mutating func endDoubt(of version: Version) { doubted[version] = nil }
 
-    /// The proposal `next` is chosen. `change` is `nil` for a renewal, or if its record is reported or replaced.
+    /// Records that the proposal `next` is chosen. `change` is `nil` for a renewal, or if its record was already
+    /// reported or replaced.
     mutating func tell(_ change: ChosenChange?) {
         next += 1
         // A probe's large value would displace the changes that watchers still need.
@@ -74,7 +75,7 @@ struct ChangeLog: Sendable {
         trim()
     }
 
-    /// Prepends older changes, in ascending order: the log now reaches back to `version`, if there is room for them.
+    /// Prepends older changes, given in ascending order. The log then reaches back to `version`, if they fit.
     mutating func recover(_ older: [ChosenChange], downTo version: Version) {
         entries.insert(contentsOf: older, at: 0)
         bytes += older.reduce(0) { $0 + $1.bytes }
@@ -108,7 +109,7 @@ struct ChangeLog: Sendable {
         return !ends.contains { $0.ballot == version.ballot && $0 >= version }
     }
 
-    /// Drops a quarter of the entries at a time: removing the first entry alone would cost as much.
+    /// Drops a quarter of the entries at a time, because removing only the first entry would cost as much.
     private mutating func trim() {
         guard entries.count > 1, entries.count > ChangeLog.maximumEntries || bytes > ChangeLog.maximumBytes else {
             return
@@ -125,8 +126,8 @@ struct ChangeLog: Sendable {
         entries.removeFirst(dropped)
     }
 
-    /// The changes after `version`, at most `limit` unless a transaction has more, oldest first, and whether they are
-    /// all. O(log entries + those returned).
+    /// The changes after `version`, oldest first, and whether no further changes follow. Returns at most `limit`,
+    /// except to complete a transaction. O(log entries + changes returned).
     func changes(after version: Version, limit: Int) -> (changes: ArraySlice<ChosenChange>, areAll: Bool) {
         var low = 0
         var high = entries.count

@@ -1,5 +1,5 @@
-/// Measures how long a leader's proposals take to commit, by timing one group of them after another. It serves the
-/// status only. Times are in milliseconds, with the precision of a tick.
+/// Measures how long a leader's proposals take to commit, by timing consecutive groups of them. It is used only for
+/// status reporting. Times are in milliseconds, with the precision of a tick.
 struct CommitDelay: Sendable {
     /// The current group consists of the proposals before this one.
     private var end: UInt64 = 0

@@ -3,7 +3,7 @@
 struct Confirmation: Sendable {
     private var sentRound: UInt64 = 0
     private var sentAt: UInt64
-    /// The last round that each member answered.
+    /// The last round to which each member responded.
     private var answeredRounds: [UInt64]
     /// Whether the next round has been requested.
     private(set) var isWanted = false
@@ -35,7 +35,7 @@ struct Confirmation: Sendable {
 
     mutating func resendSoon() { sentAt = 0 }
 
-    /// Starts the next round, counts the leader's own answer, and returns the round's number.
+    /// Starts the next round, counts the leader's own response, and returns the round's number.
     /// - Parameter isHeartbeat: whether every member gets the round.
     mutating func begin(leader: Int?, now: UInt64, isHeartbeat: Bool = true) -> UInt64 {
         isWanted = false
@@ -45,7 +45,7 @@ struct Confirmation: Sendable {
         return sentRound
     }
 
-    /// Records a member's answer. Returns `false`, and ignores the answer, if the round was never sent.
+    /// Records a member's response. Returns `false`, and ignores the response, if the round was never sent.
     mutating func record(_ round: UInt64, by member: Int, electorate: Electorate, now: UInt64) -> Bool {
         guard round <= sentRound else { return false }
         answeredRounds[member] = max(answeredRounds[member], round)
@@ -56,7 +56,7 @@ struct Confirmation: Sendable {
         return true
     }
 
-    /// The members that answered this round or a later one.
+    /// The members that responded to this round or a later one.
     private func members(thatAnswered round: UInt64) -> Electorate.Set {
         var set: Electorate.Set = 0
         for (index, answered) in answeredRounds.enumerated() where answered >= round {

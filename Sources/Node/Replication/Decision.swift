@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// The result of an operation, judged against the newest record of its key.
+/// The result of evaluating an operation against the newest record of its key.
 enum Decision {
     case write([UInt8]?, expiresAt: UInt64, number: Int64?)
     case answer(Outcome)
 
     /// - Parameters:
     ///   - current: the key's newest proposed record.
-    ///   - wall: milliseconds since 1970, by which values expire.
+    ///   - wall: the time for evaluating expiry, in milliseconds since 1970.
     init(_ operation: Operation, current: Record?, wall: UInt64) {
         let live = current.flatMap { $0.isLive(at: wall) ? $0 : nil }
         switch operation {

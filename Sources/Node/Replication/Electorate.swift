@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The nodes of one membership, numbered, and its quorums as bit sets: bit i is `nodes[i]`.
+/// The nodes of one membership, and its quorum rules. Sets of nodes are bit sets in which bit i is `nodes[i]`.
 struct Electorate: Hashable, Sendable {
     typealias Set = UInt32
 
@@ -44,7 +44,7 @@ struct Electorate: Hashable, Sendable {
         reaches(set, members, quorum.read) && (previous == 0 || reaches(set, previous, previousQuorum.read))
     }
 
-    /// Whether every write quorum has a node in the set: that suffices to find what is chosen, whatever R is.
+    /// Whether the set intersects every write quorum. That is enough to find every chosen record, regardless of R.
     func meetsEveryWrite(_ set: Set) -> Bool {
         reaches(set, members) { [quorum] in $0 - quorum.write(of: $0) + 1 }
             && (previous == 0 || reaches(set, previous) { [previousQuorum] in $0 - previousQuorum.write(of: $0) + 1 })
@@ -56,7 +56,8 @@ struct Electorate: Hashable, Sendable {
         reaches(set, members) { $0 / 2 + 1 } && (previous == 0 || reaches(set, previous) { $0 / 2 + 1 })
     }
 
-    /// Whether, during a move, the previous members alone made this chosen.
+    /// Whether the set contains a write quorum of the previous members of a move, so that a record stored on it is
+    /// chosen in that member set.
     func isWriteQuorumOfPrevious(_ set: Set) -> Bool {
         previous != 0 && reaches(set, previous, previousQuorum.write)
     }

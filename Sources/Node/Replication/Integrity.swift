@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Rule 13: a replica attests what its backend returns before a leader acts on it, and is quarantined if that fails.
+/// Rule 13: a replica attests its backend's results before a leader acts on them, and is quarantined if that fails.
 struct Integrity: Sendable {
     enum Attestation<Value> {
         case intact(Value)
-        /// A scan has to finish first, or the backend is unreadable at the moment.
+        /// A scan has to finish first, or the backend is temporarily unreadable.
         case pending
         case corrupt
     }
@@ -13,7 +13,7 @@ struct Integrity: Sendable {
     private(set) var quarantine: Version?
     private var isSaved = true
     private var ranges: RangeSums
-    /// The ranges verified last. Repairs and failovers visit keys in order, so that one scan serves many keys.
+    /// The most recently verified ranges. Repairs and failovers visit keys in order, so one scan serves many keys.
     private var cached: (after: Key?, page: WalkPage)?
     private var isAuditing: Bool
     private var auditedUpTo: Key?
@@ -66,8 +66,8 @@ struct Integrity: Sendable {
 
     // MARK: - Attesting
 
-    /// Whether `version`, which a lookup returned, is the one that this replica last stored; `nil` is absent.
-    /// - Parameter isAlone: no other replica exists, so keys of a corrupt range are served where that is possible.
+    /// Checks that `version`, which a lookup returned, is the one that this replica last stored. `nil` means absent.
+    /// - Parameter isAlone: whether this is the only replica. Keys in a corrupt range are then served where possible.
     mutating func attest(_ key: Key, is version: Version?, isAlone: Bool, store: some ReplicaStore) -> Attestation<Void>
     {
         if !isCached(key) {
@@ -112,7 +112,7 @@ struct Integrity: Sendable {
     }
 
     private mutating func salvaged(_ key: Key, is version: Version?) -> Attestation<Void> {
-        // The finding says nothing about later writes, so a client can replace a lost key.
+        // The detected corruption does not affect later writes, so a client can overwrite a lost key.
         if let version, let quarantine, version > quarantine { return .intact(()) }
         if salvage == nil { salvage = Salvage() }
         guard let suspects = salvage?.suspectBuckets else { return .pending }
@@ -158,7 +158,7 @@ struct Integrity: Sendable {
     }
 }
 
-/// The scans that a replica has yet to make; `Input.continueAudit` makes one.
+/// The urgency of a replica's outstanding scans. `Input.continueAudit` runs one of them.
 public enum AuditWork: Sendable {
     case none
     case background

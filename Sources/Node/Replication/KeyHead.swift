@@ -1,4 +1,4 @@
-/// The first 32 bytes of a key, padded with zeros, as numbers that have the order of the bytes.
+/// The first 32 bytes of a key, padded with zeros, as integers that sort in the same order as the bytes.
 struct KeyHead: Sendable {
     private var words: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
 
@@ -9,6 +9,6 @@ struct KeyHead: Sendable {
         words = (words.0.bigEndian, words.1.bigEndian, words.2.bigEndian, words.3.bigEndian)
     }
 
-    /// Whether this key comes before the other one; `nil` if their heads do not tell.
+    /// Whether this key sorts before the other one; `nil` if their heads are equal.
     func precedes(_ other: KeyHead) -> Bool? { words == other.words ? nil : words < other.words }
 }

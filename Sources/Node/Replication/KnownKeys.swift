@@ -4,7 +4,7 @@ import KVProtocols
 struct KnownKeys: Sendable {
     /// Every key is known to be chosen in every member set in force.
     private(set) var isComplete = false
-    /// The keys that are known so far, until all are.
+    /// The keys that are known so far. Empty once `isComplete` is set.
     private var learned: Set<Key> = []
     /// The keys whose local record is corrupt. They are unknown even if the partition is complete.
     private var damaged: Set<Key> = []

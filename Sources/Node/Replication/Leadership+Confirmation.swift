@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 4: a read is answered only when R members of each set have confirmed that they still accept this leader's
-/// ballot, in a round sent after the read arrived.
+/// Rule 4: a read returns only after R members of each set have confirmed that they still accept this leader's ballot,
+/// in a round sent after the read arrived.
 extension Leadership {
     func isConfirmed(_ waiting: Waiting) -> Bool { waiting.round.map { confirmation.confirmedRound >= $0 } ?? false }
 
@@ -20,13 +20,13 @@ extension Leadership {
         replica.sendToOthers(Self.message(of: round, claim), among: only ?? .max, in: &turn)
         if let only { routing.withhold(.init(round: round, claim: claim, recipient: only, sentAt: turn.now)) }
         if replica.electorate.isReadQuorum(mine) {
-            // The leader's own promise is a read quorum by itself here, and was durable before it led: a full disk must
-            // not prevent reads.
+            // The leader alone is a read quorum here, and its promise was durable before it was elected. It does not
+            // wait for the disk, because a full disk must not prevent reads.
             replica.send(.confirmed(round: round), to: replica.me, in: &turn)
         }
     }
 
-    /// Sends the unanswered rounds that went to one follower to the other followers.
+    /// Sends the unconfirmed rounds that went to only one follower to the other followers.
     mutating func sendWithheldRounds(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         routing.probe(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {
@@ -38,7 +38,7 @@ extension Leadership {
         claim.map { .verify(round: round, $0) } ?? .confirm(round: round)
     }
 
-    /// A member still accepted this ballot when it was asked in that round.
+    /// Handles a member's confirmation that it still accepted this ballot in that round.
     mutating func confirmed(
         _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -60,7 +60,7 @@ extension Leadership {
         while let waiting = waiters.takeConfirmed(upTo: reached) { proceed(waiting, of: &replica, in: &turn) }
     }
 
-    /// Answers the reads and barriers whose earlier proposals are all chosen.
+    /// Responds to the reads and barriers whose earlier proposals are all chosen.
     mutating func releaseReads(in turn: inout Turn<some ReplicaStore>) {
         while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.answer(read.id, read.outcome) }
         guard isComplete, waiters.hasBarriers else { return }

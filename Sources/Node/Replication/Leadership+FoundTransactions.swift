@@ -1,18 +1,21 @@
 import KVProtocols
 
-/// Rule 12: what earlier leaders left in the register. This leader finds out which transactions may have been chosen,
-/// and carries them out; until then nobody reads or writes their keys.
+/// Rule 12: resolves the transaction record left by earlier leaders. The leader determines which transactions may have
+/// been chosen and rolls them forward. Until then, their keys are neither read nor written.
 extension Leadership {
-    /// A member showed its register with its promise. Members that can't read theirs don't count, unless nobody else is
-    /// left who could know more: then the partition goes on without what only they knew, as it does after the loss of
-    /// too many disks.
+    /// Handles the transaction record that came with a member's promise.
+    ///
+    /// A member that cannot read its transaction record does not count, unless no other member remains that could know
+    /// more. The partition then continues without any transactions that only such members knew, as it does after the
+    /// loss of too many disks.
     mutating func shown(
         _ register: Found<Register>, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
         if !register.isTold { transactions.outdated |= Electorate.bit(at: index) }
         guard case .unread(var shown) = transactions.legacy else {
-            // What a late member lists may never have been chosen. It would take effect after any later election in
-            // which this member takes part, however long its client has given up.
+            // The transactions in a late member's record may never have been chosen. Unless that record is replaced,
+            // they would take effect after any later election in which this member takes part, even long after their
+            // clients have given up.
             if register.value?.entries.isEmpty == false { transactions.outdated |= Electorate.bit(at: index) }
             return
         }
@@ -45,7 +48,7 @@ extension Leadership {
         wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
 
-    /// A read quorum told what it holds of a locked key.
+    /// Handles the newest record that a read quorum reported for a locked key.
     mutating func found(
         _ record: Record?, of key: Key, replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -54,7 +57,7 @@ extension Leadership {
         if transactions.missing.isEmpty { decideIfFound(of: &replica, in: &turn) }
     }
 
-    /// Asks for the locked keys that are not found; decides once all are.
+    /// Queries the locked keys whose records are still missing, and resolves the transactions once none is missing.
     mutating func decideIfFound(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard case .undecided(let register) = transactions.legacy, closing == nil else { return }
         for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
@@ -71,9 +74,10 @@ extension Leadership {
         wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
 
-    /// Each listed transaction may have been chosen, unless a key of it was written by a leader that came later, or
-    /// lacks what was expected: who wrote that had seen every chosen register. Those that may have been are carried out
-    /// as one.
+    /// Rolls forward the listed transactions that may have been chosen, as a single transaction.
+    ///
+    /// A transaction cannot have been chosen if one of its keys was written by a later leader or lacks the expected
+    /// version, because the leader that wrote that key had seen every chosen transaction record.
     private mutating func carryOut(
         _ register: Register, _ found: [Key: Record], of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -98,7 +102,7 @@ extension Leadership {
         guard !written.isEmpty else { return writeRegister(of: &replica, in: &turn) }
         let writes = written.sorted().enumerated().map { offset, key in
             let version = Version(ballot: ballot, sequence: proposals.next + UInt64(offset))
-            // What was written after the transaction goes along.
+            // A key that was overwritten after the transaction keeps the later value.
             return KeyRecord(
                 key: key,
                 record: Record(

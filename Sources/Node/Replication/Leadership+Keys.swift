@@ -1,33 +1,35 @@
 import KVProtocols
 
-/// A query of the members for their records of one key (rule 3).
+/// A query for the members' records of one key (rule 3).
 struct KeyQuery: Sendable {
-    /// The number of the query. An answer to an earlier query of the key may be older than this leader's own write of
-    /// it, and must not count for this one, which asks because that write can't be read any more.
+    /// The number of the query. A response to an earlier query for the key may predate this leader's own write. It must
+    /// not count for this query, which was sent because that write can no longer be read.
     let round: UInt64
-    /// The leader's own answer waits for its disk. It can't be lost, so it is given once.
+    /// Whether the leader has queued its own response, which waits for its disk. That response cannot be lost, so it is
+    /// sent only once.
     var hasOwnAnswer = false
     var answered: Electorate.Set = 0
     var records: [Int: Record] = [:]
     var sentAt: UInt64
 }
 
-/// The copying of one chosen record to every member set (rule 8).
+/// The progress of copying one chosen record to every member set (rule 8).
 struct KeyCopy: Sendable {
     let record: Record
     var acks: Electorate.Set
     var sentAt: UInt64
 }
 
-/// Rule 3: learning a key's chosen record and settling what is not chosen; and the copies of rule 8.
+/// Rule 3: learning a key's chosen record, and restamping records that are not known to be chosen. Also the copying of
+/// records in rule 8.
 extension Leadership {
     func isKnown(_ key: Key) -> Bool {
         if isComplete { return knownKeys.contains(key) }
-        // A key that this leader wrote is settled by its newest write, for which every reader waits.
+        // A key that this leader wrote is settled by its newest write, and every read waits for that write.
         return proposals.isInFlight(key) || knownKeys.contains(key)
     }
 
-    /// The key's newest record is chosen, and this leader's store has it.
+    /// Records that the key's newest record is chosen and is in this leader's store.
     mutating func becameKnown(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         knownKeys.insert(key)
         if !queries.isEmpty { queries[key] = nil }
@@ -35,13 +37,13 @@ extension Leadership {
         settledInSync(key, of: &replica, in: &turn)
     }
 
-    /// The record in this node's store fails verification: the other members are asked for theirs.
+    /// Queries the other members for a key whose local record has failed verification.
     mutating func foundDamaged(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         knownKeys.markDamaged(key)
         query(key, of: &replica, in: &turn)
     }
 
-    // MARK: - Asking
+    // MARK: - Querying
 
     mutating func query(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard queries[key] == nil, copies[key] == nil else { return }
@@ -63,12 +65,12 @@ extension Leadership {
         case .absent: own = nil
         case .damaged, .unreadable: return
         }
-        // The leader's own answer counts once the record that it shows is durable, like any member's.
+        // As for any member, the leader's own response counts only once the reported record is durable.
         turn.sendWhenDurable(.known(round: query.round, key, own), to: replica.me, replica.header)
         queries[key]?.hasOwnAnswer = true
     }
 
-    /// A member reports its record of the key.
+    /// Handles a member's response to a query.
     mutating func told(
         _ round: UInt64, _ key: Key, _ record: Record?, by index: Int, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -79,13 +81,13 @@ extension Leadership {
         queries[key]?.records[index] = record
         guard let query = queries[key] else { return }
         if !replica.electorate.isReadQuorum(query.answered) {
-            // A node whose own record is damaged can't answer; the other members may be enough without it.
+            // A leader whose own record is corrupt cannot respond, but the other members may be enough without it.
             guard replica.electorate.meetsEveryWrite(query.answered), !turn.store.record(of: key).isTold else { return }
         }
         conclude(key, query, of: &replica, in: &turn)
     }
 
-    /// Settles the key: enough members have reported their records.
+    /// Settles the key after enough members have reported their records.
     private mutating func conclude(
         _ key: Key, _ query: KeyQuery, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -97,13 +99,14 @@ extension Leadership {
             return found(newest, of: key, replica: &replica, in: &turn)
         }
         guard let best = query.records.values.max(by: { $0.version < $1.version }) else {
-            // The key is absent at R members of every set: nothing was ever chosen, and a record that a single member
-            // may hold never counts.
+            // The key is absent on R members of every set, so no record was ever chosen. A record that a single member
+            // may have never counts.
             markMayLack(key, of: replica.electorate.everyone & ~query.answered)
             if case .absent = turn.store.version(of: key) {
                 becameKnown(key, of: &replica, in: &turn)
             } else if closing == nil {
-                // A record that only this node holds, or held before it was damaged, must not be taken for chosen.
+                // A record that only this node has, or had before it became corrupt, must not be mistaken for a chosen
+                // one.
                 propose(key, value: turn.store.valueOfAbsentKey, expiresAt: 0, of: &replica, in: &turn)
             }
             return
@@ -115,14 +118,15 @@ extension Leadership {
         settle(key, best, holders: holders, of: &replica, in: &turn)
     }
 
-    /// Rule 3: the record is chosen already; or chosen by the previous members of a move, so it is copied; or not known
-    /// to be chosen, so it is restamped.
+    /// Rule 3. A record that is already chosen becomes known. One that was chosen by the previous members of a move is
+    /// copied. Any other record is not known to be chosen, and is restamped.
     mutating func settle(
         _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
     ) {
         settles(key, best.version, recent: &replica.recent, store: turn.store)
-        // This node may hold a newer record that was not among the answers and is not chosen: it must not be shown.
+        // This node may have a newer record that was not among the responses and is not chosen. That record must not be
+        // returned.
         let isOutdone = turn.store.version(of: key).value.map { $0 > best.version } ?? false
         let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isOutdone
         if !isChosen || holders & mine == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
@@ -142,7 +146,7 @@ extension Leadership {
         }
     }
 
-    /// This node can't store the key's record at the moment: the members are asked again after a while.
+    /// Queries the members again after a delay, because this node cannot store the key's record now.
     private mutating func postpone(_ key: Key, of replica: inout Replica, now: UInt64) {
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: now)
     }
@@ -160,7 +164,7 @@ extension Leadership {
         replica.sendToOthers(.copy(key, record), among: ~holders, in: &turn)
     }
 
-    /// A member has stored the copy durably.
+    /// Handles a member's acknowledgement that the copy is durable.
     mutating func copied(
         _ key: Key, _ version: Version, by index: Int, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -175,9 +179,9 @@ extension Leadership {
         becameKnown(key, of: &replica, in: &turn)
     }
 
-    // MARK: - Time
+    // MARK: - Timers
 
-    /// Resends unanswered queries and copies in ascending order of key, because the random order of a dictionary would
+    /// Resends unacknowledged queries and copies in ascending key order, because the random order of a dictionary would
     /// make runs irreproducible.
     mutating func tickKeys(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
@@ -187,7 +191,7 @@ extension Leadership {
         }.keys.sorted()
         for key in due.prefix(2_048) {
             if let query = queries[key], replica.electorate.meetsEveryWrite(query.answered) {
-                // Some member can't answer, perhaps because its record is damaged: the other answers are enough.
+                // A member cannot respond, perhaps because its record is corrupt. The other responses are enough.
                 conclude(key, query, of: &replica, in: &turn)
             } else {
                 queries[key]?.sentAt = turn.now

@@ -8,17 +8,17 @@ struct OwnDisk: Sendable {
     var waited: UInt64 = 0
 }
 
-/// Which members lack acknowledged writes: for people, and for those who rely on the other members, never for a
-/// decision here.
+/// Tracks which members lack acknowledged writes. The result is for operators, and for components that rely on the
+/// other members. The state machine never bases a decision on it.
 extension Leadership {
-    /// The members that are in sync and have confirmed everything chosen.
+    /// The members that are in sync and are not overdue in acknowledging a chosen proposal.
     func keepingUp(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         let owing = owing(everyone: everyone, timeout: timeout)
         return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~owing
     }
 
-    /// The members that have not confirmed something chosen and don't answer; this node counts after `timeout`
-    /// milliseconds.
+    /// The members that have not acknowledged a chosen proposal and are not responding. This node counts as not
+    /// responding once its disk has been busy for `timeout` milliseconds.
     private func owing(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         var silent: Electorate.Set = ownDisk.waited >= timeout ? mine : 0
         for index in peers.indices where peers[index].resendWindow.isSilent { silent |= Electorate.bit(at: index) }
@@ -31,8 +31,8 @@ extension Leadership {
         return owing
     }
 
-    /// Records how long the oldest proposal that is not durable here has been the oldest. The leader resends nothing to
-    /// itself, so resends can't reveal a slow disk of its own. O(1) per proposal.
+    /// Records how long the same proposal has been the oldest one that is not durable on this node. The leader resends
+    /// nothing to itself, so resends cannot reveal that its own disk is slow. O(1) per proposal.
     mutating func watchOwnDisk(now: UInt64) {
         var sequence = max(proposals.retained.lowerBound, ownDisk.sequence)
         while sequence < proposals.next, proposals.acks(of: sequence) & mine != 0 { sequence += 1 }

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Rules 3 to 6 as they apply to a client's operation: when it may be decided, and how it is answered.
+/// Rules 3 to 6 for a client's operation: when it may be evaluated, and when the leader may respond.
 extension Leadership {
     mutating func submit(
         _ id: UInt64, _ operation: Operation, wall: UInt64, of replica: inout Replica,
@@ -14,7 +14,7 @@ extension Leadership {
         case .delete(let key, .none) where !mustYield(key) && !replica.claims.delaysWrites(of: key):
             propose(key, value: nil, expiresAt: 0, operation: id, of: &replica, in: &turn)
         case .barrier:
-            // While not every key is known, the store may show records that were replaced long ago on other members.
+            // Until every key is known, the store may return records that other members replaced long ago.
             guard isComplete, transactions.isSettled else { return turn.answer(id, .refused(.electing)) }
             guard !replica.integrity.isQuarantined else {
                 return turn.answer(id, .refused(replica.isAlone ? .failed : .electing))
@@ -36,7 +36,7 @@ extension Leadership {
         return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
 
-    /// Advances a waiting operation as far as possible: decides it, or lets it wait for its key or a confirmation.
+    /// Advances a waiting operation as far as possible: evaluates it, or queues it for its key or for a confirmation.
     mutating func proceed(
         _ taken: consuming Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -95,7 +95,7 @@ extension Leadership {
         }
     }
 
-    /// Answers an operation that only reveals values: after a confirmation, and once those values are chosen.
+    /// Responds to an operation that only reveals values, after a confirmation and once those values are chosen.
     /// - Parameter unchosen: a key whose value is not chosen yet.
     mutating func show(_ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>)
     {
@@ -108,9 +108,9 @@ extension Leadership {
         }
     }
 
-    /// Expiry is a write: once a key was reported to have no value, it must stay so whatever another leader's clock
-    /// shows.
-    /// - Returns: `true` when the answer has to wait for that write.
+    /// Expiry is a write: once a key has been reported as absent, it must stay absent regardless of another leader's
+    /// clock.
+    /// - Returns: `true` if the response has to wait for that write.
     private mutating func expireIfDue(
         _ waiting: Waiting, _ key: Key, _ current: Record?, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -152,17 +152,17 @@ extension Leadership {
         while case let keys = reservation.takeReleased(), !keys.isEmpty { wake(keys, of: &replica, in: &turn) }
     }
 
-    // MARK: - Letting go
+    // MARK: - Rejecting and cancelling
 
-    /// Refuses all waiting operations at once, as too few members are left to answer them. Proposed writes stay
-    /// undecided until their timeout, because a lost member may come back.
+    /// Immediately rejects all waiting operations, because too few members are reachable to serve them. Proposed writes
+    /// stay undecided until their timeout, because a disconnected member may return.
     mutating func refuseWaiting(_ refusal: Refusal, in turn: inout Turn<some ReplicaStore>) {
         for id in waiters.ids { turn.answer(id, .refused(refusal)) }
         waiters = WaitingOperations()
         reservation = KeyReservation()
     }
 
-    /// Answers the operations whose timeout has passed. Proposals and transactions continue without their clients.
+    /// Responds to the operations that have timed out. Proposals and transactions continue without their clients.
     mutating func cancel(_ ids: Set<UInt64>, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for (id, acks) in proposals.abandon(ids) {
             turn.answer(id, .unknown(acked: electorate.count(acks), required: electorate.writeQuorum))
@@ -176,8 +176,8 @@ extension Leadership {
         }
     }
 
-    /// Drops the query of a key that no operation waits for any more: otherwise a member that can't answer would be
-    /// asked for ever.
+    /// Drops the query for a key that no longer has waiting operations. Otherwise a member that cannot respond would be
+    /// queried forever.
     private mutating func forgetQuery(_ key: Key) {
         guard !knownKeys.isDamaged(key), sync?.unsettled.contains(key) != true else { return }
         queries[key] = nil

@@ -1,9 +1,9 @@
 import KVProtocols
 
-/// Records what watchers will need later: which of this leader's writes came from a client, and what other members held
-/// before it led.
+/// Records information that watchers need later: which of this leader's writes came from a client, and which versions
+/// the other members had before its election.
 extension Leadership {
-    /// To be called before a leader writes a key.
+    /// Must be called before the leader writes a key.
     func origin(
         of key: Key, isClients: Bool, recent: inout RecentChanges, store: some ReplicaStore
     ) -> RecentRecords.Origin {
@@ -16,13 +16,13 @@ extension Leadership {
         return .written
     }
 
-    /// To be called when the newest version that members hold is about to be taken for chosen, or restamped.
+    /// Must be called before the members' newest version of the key is accepted as chosen, or restamped.
     func settles(_ key: Key, _ version: Version, recent: inout RecentChanges, store: some ReplicaStore) {
         recent.settling = (key, version)
         if version > store.version(of: key).known ?? .zero { recent.learn(version, under: ballot) }
     }
 
-    /// To be called with the versions of a key that members held when this node began to lead, or hold now.
+    /// Must be called with the versions of a key that the members had when this node was elected, or have now.
     func learn(_ key: Key, held: [(Int, Version)], of replica: inout Replica) {
         guard let me = replica.electorate.index(of: replica.me) else { return }
         let highest = held.filter { $0.0 != me && $0.1.ballot < ballot }.map(\.1).max() ?? .zero

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// Rule 2: proposing records, counting votes, answering clients.
+/// Rule 2: proposing records, counting votes and responding to clients.
 extension Leadership {
-    /// Gives a record its version and sends it to all members, while this node's disk stores it at the same time.
+    /// Assigns a version to a record and sends it to all members, in parallel with this node's own disk write.
     mutating func propose(
         _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, number: Int64? = nil,
         of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
@@ -18,7 +18,8 @@ extension Leadership {
         sendOut(key, record, origin, of: &replica, in: &turn)
     }
 
-    /// Replaces an expired record. The tombstone keeps the expiry, which tells watchers why the value is gone.
+    /// Replaces an expired record with a tombstone. The tombstone keeps the expiry time, so that watchers can see why
+    /// the value is gone.
     mutating func proposeExpiry(
         of key: Key, at expiresAt: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -27,7 +28,7 @@ extension Leadership {
         propose(key, value: nil, expiresAt: expiresAt, of: &replica, in: &turn)
     }
 
-    /// Lets all members store a record that is among the proposals.
+    /// Sends a record that is already among the proposals to the other members, and stores it locally.
     mutating func sendOut(
         _ key: Key, _ record: Record, _ origin: RecentRecords.Origin, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -38,7 +39,7 @@ extension Leadership {
         turn.sendWhenDurable(.accepted(sequence: record.version.sequence), to: replica.me, replica.header)
     }
 
-    /// A member has stored the proposal durably: with a write quorum it is chosen.
+    /// Handles a member's vote that the proposal is durable. A write quorum of votes makes it chosen.
     mutating func accepted(
         _ sequence: UInt64, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -82,22 +83,23 @@ extension Leadership {
             collectLater(flight.key, version, of: replica, now: turn.now)
         }
         if flight.part != .none { written(version.sequence, of: &replica, in: &turn) }
-        // Proposals of one leader are ordered: once the newest of a key is chosen, the earlier ones are settled too,
-        // but each client is answered only by its own quorum.
+        // One leader's proposals are ordered, so once a key's newest proposal is chosen, the earlier ones are settled
+        // too. Each client still gets its response only when its own proposal has a quorum.
         if proposals.settle(flight.key, chosen: sequence) {
             becameKnown(flight.key, of: &replica, in: &turn)
         }
         releaseReads(in: &turn)
     }
 
-    // MARK: - Until every member has it
+    // MARK: - Trimming and resending
 
-    /// Removes the proposals at the front that every member has. Keeps at most `maximumTail` that only a quorum has,
-    /// and records which members would need a walk after that.
+    /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` that only a quorum has.
+    /// When it drops one of those, it records which members may need a walk.
     mutating func trimFlights(of replica: borrowing Replica, now: UInt64) {
         let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
         let recently: UInt64 = now - min(now, replica.settings.retransmit)
-        // Watchers hear of a transaction once all of it is chosen: until then its first writes stay, too.
+        // A transaction is reported to watchers once all its writes are chosen, so its first writes are retained until
+        // then.
         let told = log?.next ?? .max
         while let (key, missing) = proposals.trim(
             before: told, everyone: everyone, maximumTail: tail, recently: recently)
@@ -106,7 +108,7 @@ extension Leadership {
         }
     }
 
-    /// Resends unanswered proposals to the members that can be reached, a bounded number per tick.
+    /// Resends unacknowledged proposals to the reachable members, a bounded number per tick.
     mutating func resendFlights(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !proposals.retained.isEmpty else { return }
         var round = ResendRound(peers, among: replica.reachable & ~mine, now: turn.now)
@@ -141,7 +143,7 @@ extension Leadership {
                 replica.sendToOthers(.accept(flight.key, record), among: missing, in: &turn)
                 round.spend(record.value?.count ?? 0, on: missing)
             } else {
-                // A newer record of the key replaced this one and has a flight of its own; or this one can't be read.
+                // Either a newer record, with its own proposal, has replaced this one, or this one is unreadable.
                 if turn.store.version(of: flight.key).value.map({ $0 <= version }) ?? true {
                     markMayLack(flight.key, of: replica.electorate.everyone & ~flight.acks)
                 }
@@ -151,9 +153,10 @@ extension Leadership {
         round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
     }
 
-    /// A proposal that a newer one of its key replaced is never resent: on a member whose newer record is damaged it
-    /// would take that record's place. A member that stored the newer record would not store the older one, so its vote
-    /// counts for both.
+    /// Counts the votes for a key's newer proposal as votes for the older one.
+    ///
+    /// A superseded proposal is never resent, because it would replace the newer record on a member where that record
+    /// is corrupt. A member that stored the newer record would not store the older one, so its vote counts for both.
     private mutating func inherit(
         _ sequence: UInt64, from newer: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {

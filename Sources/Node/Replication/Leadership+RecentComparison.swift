@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 7 for recent changes. Every participant reports exactly what it held when it promised: from then on only this
-/// leader changes anything, and its own changes are known or in flight.
+/// Rule 7 for recent changes. Each participant reports its exact state at the time of its promise. Since then, only
+/// this leader has changed anything, and its own changes are known or in flight.
 extension Leadership {
     mutating func compareRecent(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~mine, others != 0,
@@ -23,8 +23,8 @@ extension Leadership {
         }
     }
 
-    /// A participant reports what it held; `nil` when it was restarted, or has changed so much since that it can't tell
-    /// any more.
+    /// Handles a participant's recent versions. They are `nil` if it has restarted, or has had so many changes since
+    /// its promise that it can no longer report them.
     mutating func recentVersionsFound(
         _ answer: RecentVersions?, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -43,7 +43,8 @@ extension Leadership {
         }
     }
 
-    /// Asks every participant for the keys that only others listed; with two participants nothing is left to ask.
+    /// Requests from each participant its versions of the keys that only other participants listed. With two
+    /// participants, no such keys remain.
     private mutating func askForTheRest(
         _ comparison: RecentComparison, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -62,8 +63,8 @@ extension Leadership {
         askForRecentVersions(of: &replica, in: &turn)
     }
 
-    /// Every participant's version of every listed key is known. The listed keys are subtracted from the digests, and
-    /// buckets whose rests still differ are walked.
+    /// Subtracts the listed keys from the digests, once every participant's version of each is known. Buckets whose
+    /// remainders still differ are walked.
     private mutating func subtract(
         _ comparison: RecentComparison, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The second half of rule 7: members outside the quorum are repaired by copies, one member at a time. `Repair` holds
-/// the progress.
+/// The second half of rule 7: the leader repairs members outside the quorum by copying records to them, one member at a
+/// time. `Repair` holds the progress.
 extension Leadership {
     mutating func tickRepair(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard isComplete, closing == nil else { return }
@@ -15,8 +15,8 @@ extension Leadership {
         compareDigests(of: &replica, in: &turn)
     }
 
-    /// Resends the copies that the member has not confirmed. Keys written since are examined again instead, so that a
-    /// confirmation of the first sending covers all that is left in the page.
+    /// Resends the copies that the member has not acknowledged. Keys that have since been written are examined again
+    /// instead, so that an acknowledgement of the original message covers everything that remains in the page.
     private mutating func copyPagesAgain(
         _ repair: Repair, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -54,11 +54,12 @@ extension Leadership {
         peers[member].isNew = false
         turn.output.statusChanged = true
         if isNew {
-            // Recent changes would not help with an empty member and are long to search: the walk goes through this
+            // Recent changes would not help with an empty member, and are slow to search. The walk iterates over this
             // node's own keys.
             repair = Repair(member: member, emptyIn: buckets, round: replica.newWalkRound(), sentAt: turn.now)
         } else {
-            // The mark lets this node tell later what it held when it asked, whatever it writes until the answer.
+            // The mark preserves this node's versions as of the request, regardless of its writes before the response
+            // arrives.
             replica.markPromise(store: turn.store)
             let asked = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
@@ -67,7 +68,7 @@ extension Leadership {
         ask(of: &replica, in: &turn)
     }
 
-    /// Asks the member for the next part, or repeats the question.
+    /// Sends the next request to the member, or repeats the current one.
     private mutating func ask(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard let repair else { return }
         let question: Message
@@ -80,11 +81,12 @@ extension Leadership {
         replica.send(question, to: replica.electorate.nodes[repair.member], in: &turn)
     }
 
-    // MARK: - What the member answers
+    // MARK: - Handling the member's responses
 
-    /// The member reports its versions of the recently changed keys, its own and this node's, and the digest of all it
-    /// holds. Whatever this node wrote since it asked is either among them or has not arrived there; this node's side
-    /// is taken as of the question.
+    /// Handles the member's digest and its versions of the keys that either node changed recently.
+    ///
+    /// Each write that this node has made since the request is either among those versions or has not reached the
+    /// member. This node's side of the comparison is taken as of the request.
     mutating func repairVersionsFound(
         _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -114,8 +116,8 @@ extension Leadership {
         continueRepair(of: &replica, in: &turn)
     }
 
-    /// Records the keys in which the next page differs from the member's; they are repaired as the window allows.
-    /// Records written meanwhile reach the member as ordinary proposals.
+    /// Records the keys in which this node's next page differs from the member's. They are repaired as the window
+    /// allows. Records written during the repair reach the member as ordinary proposals.
     private mutating func comparePage(
         _ theirs: WalkPage, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -126,12 +128,13 @@ extension Leadership {
         self.repair?.compare(ours, theirs, round: replica.newWalkRound())
     }
 
-    /// The member under repair has stored copies: returns which ones, if they were still awaited.
+    /// Handles the acknowledgement of a page of copies by the member under repair. Returns the page's entries if it was
+    /// still outstanding.
     mutating func repaired(_ round: UInt64, by index: Int, now: UInt64) -> [WalkPage.Entry]? {
         guard repair?.member == index, let position = repair?.pages.firstIndex(where: { $0.round == round }) else {
             return nil
         }
-        // The member makes progress: its unanswered copies are on their way and need not be resent yet.
+        // The member is making progress, so its unacknowledged copies are in flight and need not be resent yet.
         repair?.sentAt = now
         repair?.workedAt = now
         return repair?.pages.remove(at: position).entries
@@ -149,8 +152,8 @@ extension Leadership {
                 comparePage(WalkPage(entries: [], next: nil), of: &replica, in: &turn)
                 repairListed(window, of: &replica, in: &turn)
             } else if repair.askedRound != repair.round {
-                // The next page is requested even where nothing differs: one page per answer leaves time for other
-                // work.
+                // The next page is requested even if nothing differs. Comparing one page per response leaves time for
+                // other work.
                 ask(of: &replica, in: &turn)
             }
         } else if repair.pages.isEmpty {
@@ -196,14 +199,14 @@ extension Leadership {
     private enum KeyRepair {
         /// The member lacks this record.
         case copy(Record)
-        /// Only the member has its record, which was never chosen: it is overwritten, with a value of this many bytes.
+        /// Only the member has its record, so it was never chosen. It is overwritten with a value of this many bytes.
         case proposed(bytes: Int)
         /// A slow read has to finish first, or the turn has no time left.
         case fetching
         case nothing
     }
 
-    /// Decides how to repair one key; the caller sends what the member lacks.
+    /// Decides how to repair one key. The caller sends any record that the member lacks.
     private mutating func repairKey(
         _ key: Key, their: Version?, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) -> KeyRepair {
@@ -213,7 +216,7 @@ extension Leadership {
             return .nothing
         }
         guard turn.store.prefetch(key, value: true) else { return .fetching }
-        // Such a copy is safe unattested: it replaces only older records, and can't resurrect a purged key.
+        // Such a copy is safe without attestation: it replaces only older records, and cannot resurrect a purged key.
         if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
             return .copy(own)
         }
@@ -233,18 +236,17 @@ extension Leadership {
             return .nothing
         }
         if let own, own.version > their ?? .zero { return .copy(own) }
-        // The member alone has a record, or a newer one: it was not chosen, or a purge was lost on its way there; or
-        // the member's record is damaged and the leader has none.
+        // Only the member has a record, or it has a newer one. Either that record was not chosen, or a `purge` message
+        // to the member was lost, or the member's record is corrupt and the leader has none.
         guard own == nil ? their != nil : their ?? .zero > own?.version ?? .zero else { return .nothing }
         let value = own == nil ? turn.store.valueOfAbsentKey : own?.value
         propose(key, value: value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)
         return .proposed(bytes: own?.value?.count ?? 0)
     }
 
-    // MARK: - Comparing in quiet times
+    // MARK: - Comparing digests while idle
 
-    /// Asks the other members for their digests from time to time, when nothing is in flight that could make them
-    /// differ.
+    /// Periodically requests the other members' digests, when nothing is in flight that could make them differ.
     private mutating func compareDigests(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard isQuiet, turn.now >= comparedAt + 16 * replica.settings.electionTimeout else { return }
         comparedAt = turn.now

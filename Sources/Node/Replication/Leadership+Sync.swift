@@ -2,8 +2,8 @@ import KVProtocols
 
 /// Rule 7: learning every key. `Sync` holds the progress.
 extension Leadership {
-    /// Starts the sync as soon as the members that promised are enough to prove a record chosen, and no reachable
-    /// member is missing. Where enough of them agree, no sync is needed.
+    /// Starts the sync once enough members have promised to prove a record chosen, and no reachable member is missing.
+    /// If enough of their digests match, no sync is needed.
     mutating func startSyncIfPossible(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !isComplete, sync == nil else { return }
         var promised: Electorate.Set = 0
@@ -15,10 +15,10 @@ extension Leadership {
         }
         let buckets = disputed(participants, replica.electorate)
         guard buckets != 0 else { return complete(of: &replica, in: &turn) }
-        // A member that promises a moment later is worth the wait: it need not be repaired afterwards.
+        // It is worth waiting briefly for a member's promise, because the member then needs no repair afterwards.
         guard participants == reachable || turn.now >= since + replica.settings.beacon else { return }
         for index in peers.indices where participants & Electorate.bit(at: index) != 0 {
-            // From now on the participants can only lack what the walk itself leaves behind.
+            // From now on, the participants can lack only records that the walk itself leaves unrepaired.
             peers[index].lackingBuckets &= ~buckets
             if peers[index].lackingBuckets == 0 { peers[index].isNew = false }
         }
@@ -26,8 +26,8 @@ extension Leadership {
         compareRecent(of: &replica, in: &turn)
     }
 
-    /// The buckets in which fewer than a read and a write quorum of every set agree with this node. In all other
-    /// buckets this node holds exactly what is chosen, and members that differ are repaired afterwards.
+    /// The buckets in which the members that match this node are not both a read and a write quorum of every set. In
+    /// all other buckets, this node has exactly the chosen records, and members that differ are repaired afterwards.
     private func disputed(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
         let lacking = peers.reduce(0) { $0 | $1.lackingBuckets }
         var disputed: UInt64 = 0
@@ -41,7 +41,7 @@ extension Leadership {
         return disputed
     }
 
-    /// A lost member no longer takes part: the sync starts again with the others.
+    /// Restarts the sync without a member that has disconnected.
     mutating func restartSync(
         without node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -50,7 +50,8 @@ extension Leadership {
         if let sync, sync.participants & Electorate.bit(at: index) != 0 { restart(sync, of: &replica, in: &turn) }
     }
 
-    /// A member can't attest the page that a walk asked for. The walk continues without it if the others suffice.
+    /// Handles a member that cannot attest the requested page of a walk. The walk continues without it if the remaining
+    /// members are enough.
     mutating func abstained(_ index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         abandonRepair(of: index)
         peers[index].repairableAt = turn.now + 4 * replica.settings.electionTimeout
@@ -79,7 +80,7 @@ extension Leadership {
         startSyncIfPossible(of: &replica, in: &turn)
     }
 
-    /// A promise arrived after this node began to lead.
+    /// Handles a promise that arrives after this node was elected.
     mutating func promised(
         _ digest: PartitionDigest, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -118,7 +119,7 @@ extension Leadership {
         }
     }
 
-    /// A participant sent its page of versions.
+    /// Handles a participant's page of versions.
     mutating func walked(
         _ page: WalkPage, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -129,8 +130,8 @@ extension Leadership {
         comparePages(of: &replica, in: &turn)
     }
 
-    /// Once every page has arrived: compares versions up to where all pages reach, settles the differences, and asks
-    /// for the next pages.
+    /// Once every page has arrived, compares the versions in the key range that all pages cover, settles the
+    /// differences and requests the next pages.
     private mutating func comparePages(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
         guard let unsettled = sync?.unsettled.count, unsettled < window,
@@ -140,7 +141,7 @@ extension Leadership {
         for listed in pages.listed {
             compare(listed, of: &replica, in: &turn)
             if let unsettled = sync?.unsettled.count, unsettled >= window {
-                // Enough values are being fetched: the rest of the pages is requested again later.
+                // Enough values are being fetched. The rest of the pages is requested again later.
                 horizon = listed.key
                 break
             }
@@ -168,14 +169,14 @@ extension Leadership {
             sync?.unsettled.insert(key)
             return
         }
-        // A damaged record is neither present nor absent: only members with an intact record decide.
+        // A corrupt record is neither present nor absent, so only members with an intact record decide.
         guard !held.contains(where: { $0.1 == .zero }) else {
             sync?.unsettled.insert(key)
             return query(key, of: &replica, in: &turn)
         }
         var holders: Electorate.Set = 0
         for (index, version) in held where version == best { holders |= Electorate.bit(at: index) }
-        guard participants & ~holders != 0 else { return }  // all participants hold the same version, which is enough
+        guard participants & ~holders != 0 else { return }  // all participants have the same version, which is enough
         if holders & mine != 0, replica.electorate.isWriteQuorum(holders) {
             // The record is chosen and stored here, so nothing need be read to know it. Members that lack it are
             // repaired afterwards.
@@ -190,7 +191,7 @@ extension Leadership {
         }
     }
 
-    // MARK: - Its end
+    // MARK: - Completing the sync
 
     mutating func settledInSync(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard sync != nil, sync?.unsettled.remove(key) != nil, sync?.isComparing == false else { return }
@@ -202,7 +203,7 @@ extension Leadership {
     mutating func completeIfSettled(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, sync.isWalked, !sync.isComparing, sync.unsettled.isEmpty else { return }
         self.sync = nil
-        // The participants now hold the same, except for what `markMayLack` recorded on the way.
+        // The participants now have the same records, except where `markMayLack` recorded a difference.
         complete(of: &replica, in: &turn)
     }
 
@@ -223,7 +224,7 @@ extension Leadership {
             if sync.isWalking { askForPages(of: &replica, in: &turn) }
         }
         guard isDue || sync.isWalked else { return }
-        // A key whose settling was given up, after a refused write or a lost query, is queried again.
+        // If settling a key was abandoned, after a rejected write or a lost query, the key is queried again.
         for key in sync.unsettled.sorted().prefix(replica.settings.syncWindow)
         where !proposals.isInFlight(key) && copies[key] == nil && !isLocked(key) {
             query(key, of: &replica, in: &turn)

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Rule 9: a tombstone is forgotten only when all members of a stable membership hold exactly it.
+/// Rule 9: a tombstone is purged only when there are no previous members and every member has that exact tombstone.
 extension Leadership {
     /// The most candidates examined per tick.
     private static let tombstoneBatch = 4_096
 
-    /// Records a tombstone as a candidate. A search finds those that can't be collected now.
+    /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
     mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing Replica, now: UInt64) {
         let dueAt = now + replica.settings.electionTimeout / 2
         // While a member is down, candidates would pile up in every partition.
@@ -13,7 +13,7 @@ extension Leadership {
         if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { search.requestPass() }
     }
 
-    /// Whether all members can be asked now, and stay the members.
+    /// Whether tombstones may be purged now. All members must be reachable, and the membership must not be changing.
     private func mayCollect(of replica: borrowing Replica) -> Bool {
         guard isComplete, closing == nil, transactions.isSettled, !replica.state.membership.isJoint,
             !replica.integrity.isQuarantined
@@ -21,9 +21,10 @@ extension Leadership {
         return replica.reachable == replica.electorate.everyone
     }
 
-    /// Reads a page of this node's store for tombstones that outlived the leader that wrote them. This happens once per
-    /// leadership, and again when there was no room for some: this leader's own deletes are candidates without a
-    /// search. It is slow until it finds tombstones.
+    /// Reads one page of this node's store to find tombstones left by earlier leaders.
+    ///
+    /// The search runs once per leadership, and again if a tombstone could not be queued. This leader's own deletes
+    /// become candidates without a search. The search proceeds slowly until it finds tombstones.
     mutating func tickTombstoneSearch(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch, turn.store.hasTimeForScans else {
             return
@@ -36,12 +37,12 @@ extension Leadership {
         search.advance(past: page, now: turn.now)
     }
 
-    /// Asks the members about the candidates that are due, and purges those that all hold. Each purge costs the members
-    /// a sync, so small batches wait for more.
+    /// Queries the members for the candidates that are due, and purges those that every member has. Each purge costs
+    /// the members a disk sync, so small batches wait for more candidates.
     mutating func collectTombstones(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
-        // The next purge epoch would fence the messages of a purge that still wait for the disk.
+        // The next purge epoch would fence the `purge` messages that are still waiting for the disk.
         guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else {
@@ -70,8 +71,8 @@ extension Leadership {
         if !ready.isEmpty { purge(ready, of: &replica, in: &turn) }
     }
 
-    /// The purge epoch is raised durably before any member is told to forget: it fences late duplicates of what is
-    /// forgotten.
+    /// The purge epoch is durably incremented before any member is sent `purge`. It fences delayed duplicates of the
+    /// purged records.
     private mutating func purge(
         _ ready: [(Key, Version)], of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {

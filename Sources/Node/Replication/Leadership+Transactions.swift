@@ -1,13 +1,14 @@
 import KVProtocols
 
-/// Rule 12: a transaction is chosen with the register that lists it, and its writes are proposed only then. Until then
-/// nobody reads or writes the keys that it names.
+/// Rule 12: a transaction is chosen together with the transaction record that lists it, and only then are its writes
+/// proposed. Until then its keys are locked against reads and writes.
 extension Leadership {
     func isLocked(_ key: Key) -> Bool { transactions.isLocked(key) }
 
-    /// Takes a transaction as far as it can go: it waits for writes in flight and for keys that are not known, one
-    /// after the other, and locks nothing meanwhile. It need not wait for other transactions: it builds on what they
-    /// write, as the register lists it behind them.
+    /// Advances a transaction as far as possible.
+    ///
+    /// It waits for in-flight writes and unknown keys, one at a time, and holds no locks while it waits. It need not
+    /// wait for other transactions: it may depend on their writes, because the transaction record lists it after them.
     mutating func proceed(
         _ waiting: Waiting, _ transaction: Transaction, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -15,14 +16,14 @@ extension Leadership {
         guard let first = transaction.keys.first else { return finish(waiting, .transacted(true, []), in: &turn) }
         let hasReserved = reservation.owner == waiting.id
         if hasReserved { reservation.release() }
-        // Its register would replace the one that this leader has not decided about.
+        // A new transaction record would replace the one that this leader has not resolved yet.
         guard transactions.isDecided else { return waiters.park(waiting, on: first) }
         guard !transactions.isFull || !transaction.isWrite else { return waiters.park(waiting, on: .register) }
         var waiting = waiting
         guard !awaitsClaim(&waiting, transaction.inputKeys, of: &replica) else { return }
         let isWrite = transaction.isWrite
         for key in transaction.keys {
-            // Others that have waited longer would never have their turn.
+            // Operations that have waited longer would otherwise starve.
             guard !isWrite || hasReserved || !isBuiltOn(key) || !waiters.hasParked(on: key) else {
                 return waiters.park(waiting, on: key)
             }
@@ -58,10 +59,11 @@ extension Leadership {
         decide(waiting, transaction, records, unchosen: unchosen, of: &replica, in: &turn)
     }
 
-    /// A transaction that is not chosen names the key.
+    /// Whether an unchosen transaction names the key.
     private func isBuiltOn(_ key: Key) -> Bool { transactions.locks[key] != nil }
 
-    /// What the transaction takes for absent must stay so, whatever another leader's clock shows.
+    /// Writes tombstones for a transaction's expired keys. A key that the transaction treats as absent must stay
+    /// absent, regardless of another leader's clock.
     private mutating func expire(
         _ expired: [(key: Key, value: Record)], _ waiting: Waiting, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -69,7 +71,7 @@ extension Leadership {
         guard closing == nil, replica.quorumRefusal(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
-        // The deletes share a sync. They count as waiting operations, so they must leave room for other clients.
+        // The deletes share a sync. They count as waiting operations, so they must leave capacity for other clients.
         let room = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
         let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(room)
         waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
@@ -113,8 +115,8 @@ extension Leadership {
             return finish(waiting, .refused(.full), in: &turn)
         }
         let expected = transaction.keys.map { key in
-            // A tombstone may be forgotten at any time, so it is expected as nothing: unless it is that of a
-            // transaction that is not chosen, on which this one builds.
+            // A tombstone may be purged at any time, so the key is expected to be absent. The exception is a tombstone
+            // from an unchosen transaction on which this one depends.
             let isNothing = records[key].map { $0.isTombstone && transactions.held[key] == nil } ?? true
             return Register.Expectation(key: key, version: isNothing ? .zero : records[key]?.version ?? .zero)
         }
@@ -122,9 +124,9 @@ extension Leadership {
             Register.Entry(expected: expected, writes: writes), outcome, operation: waiting.id, of: &replica, in: &turn)
     }
 
-    // MARK: - Carrying out
+    // MARK: - Committing
 
-    /// - Parameter entry: its writes have the next numbers, in order.
+    /// - Parameter entry: its writes must have the next sequence numbers, in order.
     mutating func begin(
         _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -144,13 +146,14 @@ extension Leadership {
         writeRegister(of: &replica, in: &turn)
     }
 
-    /// One register is in flight at a time; transactions that begin meanwhile leave together with the next.
+    /// Only one transaction record is in flight at a time. Transactions that begin while it is in flight are batched
+    /// into the next one.
     mutating func writeRegister(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !transactions.isInFlight else { return }
         transactions.isInFlight = true
         transactions.outdated = 0
         transactions.listAll()
-        // Who lacks the one before gets this one.
+        // A member that lacks the previous transaction record gets this one instead.
         if let former = transactions.register?.version.sequence, proposals.retained.contains(former) {
             proposals.acknowledge(former, by: replica.electorate.everyone)
         }
@@ -166,7 +169,8 @@ extension Leadership {
         turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: replica.me, replica.header)
     }
 
-    /// The newest register is on a write quorum, and everything that it lists is chosen.
+    /// Called when the newest transaction record is on a write quorum, which makes every transaction that it lists
+    /// chosen.
     mutating func registerChosen(
         acks: Electorate.Set, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -209,10 +213,11 @@ extension Leadership {
         replica.put(key, record, replacing: turn.store.version(of: key), store: &turn.store)
     }
 
-    /// A member that lacks the register does not respond, and gets the writes when they are resent.
+    /// Sends `apply` for these writes. A member that lacks the transaction record does not respond, and gets the writes
+    /// when they are resent.
     private func sendMarkers(for writes: [Range<UInt64>], of replica: Replica, in turn: inout Turn<some ReplicaStore>) {
-        // Watchers wait for the writes. And the next register lists them again until they are chosen, which for many
-        // costs more than a sync.
+        // The sync is not delayed if watchers wait for the writes. Nor is it delayed for many writes: the next
+        // transaction record lists them again until they are chosen, which would cost more than a sync.
         let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.patientBytes
         for sequences in writes {
             replica.sendToOthers(.apply(sequences, mayWait: mayWait), in: &turn)
@@ -230,13 +235,14 @@ extension Leadership {
         }
     }
 
-    /// A write of a transaction is chosen: with the last one the transaction ends, and the next register lacks it.
+    /// Called when a transaction's write is chosen. After its last write, the transaction is finished, and the next
+    /// transaction record omits it.
     mutating func written(
         _ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
         guard transactions.finishWrite(sequence) else { return }
         transactions.restedAt = turn.now
-        // Others wait for room in the register. Only as many are woken as fit.
+        // Other transactions wait for space in the transaction record. Only as many are woken as fit.
         guard !transactions.isFull, var queue = waiters.takeParked(on: .register) else { return }
         var woken = 0
         while woken < queue.count, !transactions.isFull {
@@ -247,7 +253,8 @@ extension Leadership {
         waiters.restore(queue, on: .register)
     }
 
-    /// An empty register frees the tombstones that the last one names, and spares the next leader its questions.
+    /// Writes an empty transaction record after an idle period. This allows purging the tombstones that the last one
+    /// names, and saves the next leader from querying its keys.
     mutating func tickTransactions(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         decideIfFound(of: &replica, in: &turn)
         guard transactions.isSettled, transactions.open.isEmpty,
@@ -259,20 +266,22 @@ extension Leadership {
 
     private static let restMilliseconds: UInt64 = 1_000
 
-    // MARK: - Letting go
+    // MARK: - Ending the leadership
 
-    /// Whether an empty register should precede a handover. The successor would carry out the finished transactions
-    /// again, for which a full disk has no space and a slow link no time.
+    /// Whether an empty transaction record should precede a leadership transfer. Otherwise the successor would roll the
+    /// finished transactions forward again, which needs too much space on a full disk and too much time on a slow link.
     var leavesLargeRegister: Bool {
         transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLong == true
     }
 
-    /// No client waits for that register, so a slow disk does not cancel a handover because of it.
+    /// Whether the only unchosen proposal is an empty transaction record. No client waits for it, so it does not cancel
+    /// a leadership transfer if a disk is slow.
     var awaitsOnlyEmptyRegister: Bool {
         proposals.unchosen == 1 && transactions.isInFlight && transactions.open.isEmpty
     }
 
-    /// Answers the clients of transactions that are not chosen: nobody else has heard of those that no register lists.
+    /// Responds to the clients of unchosen transactions. A transaction that no transaction record lists is rejected,
+    /// because no other node has seen it.
     func endTransactions(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for open in transactions.open where !open.isChosen {
             guard let operation = open.operation else { continue }
@@ -283,7 +292,7 @@ extension Leadership {
 }
 
 extension Outcome {
-    /// The answer, with the number of members that have the register.
+    /// The outcome, with the number of members that have the transaction record as each write's acknowledgements.
     fileprivate func stored(on acks: Electorate.Set, _ electorate: Electorate) -> Outcome {
         guard case .transacted(let holds, let outcomes) = self else { return self }
         return .transacted(

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 14: no operation is decided on the word of the leader's backend alone. A second replica confirms the versions
-/// in the confirmation round; if none does, the leader attests them against its range sums.
+/// Rule 14: no operation is evaluated on the basis of the leader's backend alone. A second replica confirms the
+/// versions in the confirmation round. If none does, the leader attests them against its range sums.
 extension Leadership {
     enum Lookup {
         case verified(Record?)
@@ -15,7 +15,7 @@ extension Leadership {
     }
 
     /// Claims the versions of the operation's keys, once. Many keys take several rounds, so that no replica spends a
-    /// long turn on them. Returns whether the operation was queued until a claim is answered.
+    /// long turn on them. Returns whether the operation was queued to wait for the response to a claim.
     mutating func awaitsClaim(
         _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout Replica
     ) -> Bool {
@@ -59,13 +59,13 @@ extension Leadership {
             (waiting.claimedIn, waiting.claimedKeys) = (0, 0)
             waiters.park(waiting, on: .nextTick)
         case .corrupt:
-            // `electing` is retried, and reaches the replica that takes over.
+            // A request rejected with `electing` is retried, and reaches the replica that takes over.
             finish(waiting, .refused(replica.isAlone ? .failed : .electing), in: &turn)
         }
         return .deferred
     }
 
-    /// The last round that every replica that could confirm a claim has answered.
+    /// The last round that has a response from every replica that could confirm a claim.
     func roundAnsweredByAll(of replica: borrowing Replica) -> UInt64 {
         let others = replica.reachable & ~mine
         var lowest = confirmation.confirmedRound

@@ -1,22 +1,25 @@
 public import KVProtocols
 
-/// A leader's answer to a watcher that has heard every change of its partition up to some version.
+/// A leader's response to a watcher that has received every change of the partition up to some version.
 public enum Changes: Hashable, Sendable {
     /// Chosen changes, oldest first: all of them with the watched prefix up to the version `upTo`, and perhaps others.
     case told([ChosenChange], upTo: Version)
-    /// More has changed than this leader can report. The watch continues from this version.
+    /// There are more changes than this leader can report. The watch continues from this version.
     case lost(upTo: Version)
-    /// The node will be able to answer in a moment.
+    /// The node will be able to respond shortly.
     case notYet
-    /// The node does not lead, or another node has led since.
+    /// The node is not the leader, or another node has been the leader since.
     case notLeading
 }
 
-/// Watching. Versions of one partition are ordered as its changes are: a leader begins when it knows what was chosen
-/// before, and numbers its writes. So the version of the last change reported is a position in the history of all
-/// leaders, and any of them can continue from there, as far as it remembers.
+/// Serves watches.
 ///
-/// Only chosen records are reported, and no confirmation is needed: what was chosen stays chosen, whoever leads now.
+/// A partition's versions have the same order as its changes, because a leader begins once it knows all earlier chosen
+/// records, and numbers its writes. The version of the last reported change is therefore a position in the history of
+/// all leaders. Any leader can continue from it, as far back as it remembers changes.
+///
+/// Only chosen records are reported. No confirmation is needed, because a chosen record stays chosen regardless of the
+/// current leader.
 extension Leadership {
     /// See `PartitionMachine.changes`.
     mutating func changes(
@@ -30,7 +33,7 @@ extension Leadership {
         {
             return answer
         }
-        // Only numbers are read from the log: with a copy of the log, its next change would copy all entries.
+        // Only numbers are read from the log. While a copy of the log exists, its next change would copy all entries.
         guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
         guard let version else { return .told([], upTo: newest) }
@@ -52,9 +55,11 @@ extension Leadership {
         return .told((dropped ?? []) + changes, upTo: upTo)
     }
 
-    /// Judges a version of a later leader. Either there is one, and this leader was deposed; or the version was made
-    /// up, or dates from before the members' folders were restored to an earlier state. The latter is proven once R
-    /// members still accept this leader after the question; the result is then `nil`.
+    /// Checks a watcher's version that names a later leader.
+    ///
+    /// Either that leader exists, and this one was deposed, or the version is invalid: it was made up, or dates from
+    /// before the members' data directories were restored to an earlier state. It is proven invalid once R members
+    /// still accept this leader after the watch request. The result is then `nil`.
     private mutating func doubt(_ version: Version, beacon: UInt64, now: UInt64) -> Changes? {
         guard now < confirmation.confirmedAt + 4 * beacon else { return .notLeading }
         if let round = log?.doubted[version] {
@@ -67,8 +72,8 @@ extension Leadership {
         return .notYet
     }
 
-    /// Recovers the changes between `version` and the log from those that this node remembers: it stored them as a
-    /// member before it led. The result is `.absent` when one may be missing, or there are too many.
+    /// Recovers the changes between `version` and the start of the log from the recent changes that this node stored as
+    /// a follower. The result is `.absent` if one may be missing, or there are too many.
     private mutating func recover(
         after version: Version, downFrom floor: Version, of replica: inout Replica, store: some ReplicaStore
     ) -> Found<Void> {
@@ -96,8 +101,8 @@ extension Leadership {
         return .found(())
     }
 
-    /// The records of these versions of one key, in ascending order: as they arrived, and the newest from the store.
-    /// The result is `.absent` when one is gone.
+    /// The records for these versions of one key, in ascending order. They come from `kept`, and the newest may come
+    /// from the store. The result is `.absent` if one is no longer available.
     private func entries(
         _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout Replica,
         store: some ReplicaStore
@@ -114,7 +119,7 @@ extension Leadership {
                 entries.append(RecentRecords.Entry(record: record, origin: .unknown))
             case .absent:
                 guard case .intact = replica.attest(key, is: nil, store: store) else { return .unreadable }
-                // All members held this tombstone and have forgotten it.
+                // All members had this tombstone and have purged it.
                 let record = Record(key: key, version: version, value: nil)
                 entries.append(RecentRecords.Entry(record: record, origin: .unknown))
             case .found: return .absent
@@ -125,14 +130,19 @@ extension Leadership {
         return .found(entries)
     }
 
-    /// The records of one key that took effect, given all of them in ascending order: the newest, and of those before
-    /// it the ones that its successor built on. The result is `nil` when that can't be determined.
+    /// Given all records of one key in ascending order, returns those that took effect: the newest, and each earlier
+    /// one on which its successor was based. The result is `nil` if that cannot be determined.
     ///
-    /// A leader judges a write by the one before it, so the writes of one ballot stand or fall together. For each
-    /// record that this node held when it began to lead, there are three cases: it was chosen; this node restamped it;
-    /// or this node wrote the key for a client without knowing the record, and then nobody has seen it, so it may as
-    /// well have taken effect. Only records newer than the restamped one never took effect. For other leaders this is
-    /// unknown: they may have settled any record that does not have the same value.
+    /// A leader evaluates each write against the previous one, so the writes of one ballot take effect together or not
+    /// at all. For each record that this node had when it was elected, there are three cases:
+    ///
+    /// - It was chosen.
+    /// - This node restamped it.
+    /// - This node wrote the key for a client without knowing the record. No client has then seen the record, so it can
+    ///   be treated as having taken effect.
+    ///
+    /// Only records newer than the restamped one never took effect. For other leaders this is unknown: they may have
+    /// settled any record that does not have the same value.
     private func chosen(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
         var chosen: [Record] = []
         var later: RecentRecords.Entry?
@@ -183,8 +193,8 @@ extension Leadership {
             epoch: replica.state.membership.epoch)
     }
 
-    /// Adds to the log the chosen changes that have no gap before them, those of a transaction once all are chosen.
-    /// Returns whether there were any.
+    /// Appends the chosen changes that have no gap before them to the log. A transaction's changes are appended once
+    /// all of them are chosen. Returns whether there were any.
     mutating func tellOfChosen() -> Bool {
         guard let first = log?.next else { return false }
         var start = first

@@ -1,20 +1,20 @@
 import KVProtocols
 
-/// The leader of a partition, from the promises of a quorum until it steps down. Its state is in memory only: the next
-/// leader finds out all of it again.
+/// The leader of a partition, from the promises of a quorum until it steps down. Its state is in memory only, and the
+/// next leader can reconstruct all of it.
 ///
-/// Its rules are in the files `Leadership+…`. `received` maps each answer to its rule; `tick` does what depends on
-/// time.
+/// Its rules are in the files `Leadership+…`. `received` dispatches each response to its rule, and `tick` does the work
+/// that depends on time.
 struct Leadership: Sendable {
     let ballot: Ballot
     let since: UInt64
-    /// This node's bit.
+    /// This node's bit in an `Electorate.Set`.
     let mine: Electorate.Set
-    /// Set when this leader is to end as soon as nothing is in flight.
+    /// Set when this leadership should end as soon as nothing is in flight.
     var closing: Closing?
     /// See `PartitionMachine.delayClosing`.
     var isClosingDelayed = false
-    /// Whether it has had to postpone a write since the last tick; see `Replica.mustPostpone`.
+    /// Whether the leader has had to postpone a write since the last tick; see `Replica.mustPostpone`.
     var lacksSpaceToSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var succession: (round: UInt64, at: UInt64)?
@@ -27,8 +27,8 @@ struct Leadership: Sendable {
     var confirmation: Confirmation
     var routing = RoundRouting()
 
-    // What is known.
-    /// The digest of what this node held when it promised itself, before any write of this ballot.
+    // The state for learning keys.
+    /// This node's digest at the time of its own promise, before any write of this ballot.
     let digestBefore: PartitionDigest
     var knownKeys = KnownKeys()
     var queries: [Key: KeyQuery] = [:]
@@ -37,7 +37,7 @@ struct Leadership: Sendable {
     var copies: [Key: KeyCopy] = [:]
     var sync: Sync?
 
-    // What the other members lack.
+    // The progress of the other members.
     var peers: [PeerProgress]
     var repair: Repair?
     var comparedAt: UInt64
@@ -46,17 +46,17 @@ struct Leadership: Sendable {
 
     var transactions = Transactions()
 
-    // Tombstones to be forgotten.
+    // Tombstones to be purged.
     var tombstones = TombstoneQueue()
     /// No tombstone with a higher version has been purged.
     var purgedUpTo: Version
     var tombstonesAskedAt: UInt64
     var search = TombstoneSearch()
 
-    /// The log of changes, while somebody watches the partition.
+    /// The change log, which exists while the partition is being watched.
     var log: ChangeLog?
 
-    /// Makes a leader from the promises of a read quorum, each with the digest of what that member held.
+    /// Creates a leader from the promises of a read quorum, each with that member's digest.
     init(_ candidacy: Candidacy, of replica: Replica, in turn: Turn<some ReplicaStore>) {
         let members = replica.electorate.nodes.count
         ballot = candidacy.ballot
@@ -75,7 +75,7 @@ struct Leadership: Sendable {
         }
     }
 
-    /// An event that ends this leadership as soon as nothing is in flight.
+    /// A planned end of this leadership, which takes effect as soon as nothing is in flight.
     struct Closing: Sendable {
         enum Reason: Sendable {
             case membership(Membership)
@@ -87,14 +87,15 @@ struct Leadership: Sendable {
         let deadline: UInt64
     }
 
-    /// Whether this leader is to end and all its proposals are chosen: from then on it sends nothing more.
+    /// Whether this leadership is closing and all its proposals are chosen. From then on, the leader sends nothing
+    /// more.
     var isDrained: Bool { closing != nil && proposals.unchosen == 0 }
 
     var isComplete: Bool { knownKeys.isComplete }
 
-    // MARK: - What happens to a leader
+    // MARK: - Events
 
-    /// A member that obeys this leader answers.
+    /// Handles a response from a member that accepts this leader's ballot.
     mutating func received(
         _ answer: Message, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -116,8 +117,8 @@ struct Leadership: Sendable {
             told(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
             copied(key, version, by: index, of: &replica, in: &turn)
-            // A confirmed copy of this leader's own write also confirms the proposal, which is still in flight to that
-            // member.
+            // Acknowledging a copy of this leader's own write also acknowledges the proposal, which is still in flight
+            // to that member.
             if version.ballot == ballot { accepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
             peers[index].resendWindow.answered()
@@ -147,7 +148,7 @@ struct Leadership: Sendable {
         }
     }
 
-    /// Resends unanswered requests, and does a bounded part of the work that is not urgent.
+    /// Resends requests that have no response, and does a bounded amount of background work.
     mutating func tick(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         if confirmation.isDue(now: turn.now, interval: replica.settings.beacon) {
             confirmation.request()
@@ -182,14 +183,14 @@ struct Leadership: Sendable {
         continueRepair(of: &replica, in: &turn)
     }
 
-    /// The connection to a member closed.
+    /// Handles the closing of the connection to a member.
     mutating func lost(_ node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         if let refusal = replica.quorumRefusal(isWrite: false) { refuseWaiting(refusal, in: &turn) }
         sendWithheldRounds(of: &replica, in: &turn)
         restartSync(without: node, of: &replica, in: &turn)
     }
 
-    /// Answers every open operation: with `unknown` if something was proposed for it, otherwise with `refusal`.
+    /// Responds to every open operation: with `unknown` if anything was proposed for it, and otherwise with `refusal`.
     func end(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for sequence in proposals.retained where !proposals.isChosen(sequence) {
             let flight = proposals[sequence]

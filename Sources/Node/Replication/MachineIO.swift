@@ -1,12 +1,12 @@
 public import KVProtocols
 
-/// The inputs of a machine.
+/// An input to a `PartitionMachine`.
 public enum Input: Sendable {
     case message(from: NodeID, Header, Message)
     /// A client's operation. `id` identifies it in `Output.replies`; `wallMilliseconds`, since 1970, is used for expiry
     /// only.
     case operation(id: UInt64, Operation, wallMilliseconds: UInt64)
-    /// The operations have timed out: they must be answered now. O(waiting operations) for any number of them.
+    /// These operations have timed out, and must get a response now. O(waiting operations) for any number of them.
     case cancelAll(Set<UInt64>)
     /// A membership from a cluster map.
     case membership(Membership)
@@ -16,7 +16,8 @@ public enum Input: Sendable {
     case versionFloor(UInt64)
     /// The cluster's policy, which applies to memberships without quorum sizes of their own.
     case policy(ReplicationPolicy)
-    /// The connection to a peer closed, or the peer is silent: a hint to elect a leader, and not to count on that peer.
+    /// The connection to a peer closed, or the peer is silent. This is a hint to elect a leader and not to rely on that
+    /// peer.
     case peerLost(NodeID)
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
@@ -27,20 +28,20 @@ public enum Input: Sendable {
     case beginAudit(isUrgent: Bool)
     /// There is time for one scan of at most 16 times `MachineSettings.rangeKeys` keys.
     case continueAudit
-    /// Reads that an earlier step had to skip are ready: see `ReplicaStore.prefetch`.
+    /// Reads that an earlier step had to skip are ready; see `ReplicaStore.prefetch`.
     case prefetched
-    /// The node's disk is full, or has room again: a node that can't store leads only when no other can.
+    /// The node's disk is full, or has free space again. A node that cannot store records leads only if no other can.
     case disk(isFull: Bool)
-    /// The nodes that were told to stop, perhaps including this one: a stopping node leads only when no other can.
+    /// The nodes that are shutting down, possibly including this one. Such a node leads only if no other can.
     case leaving([NodeID])
-    /// Whether this leader may begin to repair a member, which is allowed by default; a repair in progress continues.
-    /// `isCalm` says that no client needs the node meanwhile, so that more copies may be in flight.
+    /// Whether this leader may begin to repair a member, which is allowed by default. A repair in progress continues.
+    /// `isCalm` means that no client currently needs the node, so more copies may be in flight.
     case repair(isAllowed: Bool, isCalm: Bool)
-    /// Time has passed; to be given at least every 50 ms.
+    /// Time has passed. Must be delivered at least every 50 ms.
     case tick
-    /// Everything that arrived together was given: messages that can be combined are sent now.
+    /// All inputs that arrived together have been delivered, so messages that can be batched are sent now.
     case turnEnd
-    /// The machine must stop leading: the node is shutting down or can't write.
+    /// The machine must stop leading, because the node is shutting down or cannot write.
     case resign
 
     /// The input for one operation that has timed out.
@@ -56,18 +57,18 @@ public struct Turn<Store: ReplicaStore> {
 
     public init(_ store: Store) { self.store = store }
 
-    /// Sends a message that may leave at once.
+    /// Sends a message without waiting for the disk.
     mutating func send(_ message: Message, to node: NodeID, _ header: Header) {
         output.now.append(Outgoing(to: node, header: header, message: message))
     }
 
-    /// Sends a message that leaves when everything staged in the store up to now is durable. A message from the node to
-    /// itself is also delivered then.
+    /// Sends a message once everything staged in the store so far is durable. A message from the node to itself is also
+    /// delivered only then.
     mutating func sendWhenDurable(_ message: Message, to node: NodeID, _ header: Header) {
         output.afterPersist.append(Outgoing(to: node, header: header, message: message))
     }
 
-    /// Answers a client.
+    /// Responds to a client.
     mutating func answer(_ operation: UInt64, _ outcome: Outcome) {
         if outcome.isLargeRead {
             // One confirmation can release thousands of reads in one step.
@@ -78,18 +79,18 @@ public struct Turn<Store: ReplicaStore> {
     }
 }
 
-/// What a machine wants done.
+/// The actions that the caller must carry out after a machine's step.
 public struct Output: Sendable {
-    /// Messages that may leave at once.
+    /// Messages that may be sent immediately.
     public var now: [Outgoing] = []
-    /// Messages that may leave, or be delivered when addressed to the machine's own node, only when everything staged
-    /// in the store up to the end of this step is durable.
+    /// Messages that may be sent only once everything staged in the store up to the end of this step is durable. The
+    /// same applies to delivering those that are addressed to the machine's own node.
     public var afterPersist: [Outgoing] = []
-    /// Answers to clients, to be given at once.
+    /// Responses to clients, to be sent immediately.
     public var replies: [Reply] = []
     /// The expired records whose tombstones were committed in this step.
     package var expirations: [Expiration] = []
-    /// The length of the large values in `replies`.
+    /// The total size of the large values in `replies`.
     var readBytes = 0
     static let maximumReadBytes = 128 << 20
     /// Set when the role, the known leader or the sync state changed.
@@ -112,7 +113,7 @@ public struct Output: Sendable {
     public init() {}
 
     public mutating func removeAll() {
-        // Mostly two of the arrays are empty, and calling `removeAll` on those has a cost too.
+        // Two of the arrays are usually empty, and `removeAll` has a cost even for an empty array.
         if !now.isEmpty { now.removeAll(keepingCapacity: true) }
         if !afterPersist.isEmpty { afterPersist.removeAll(keepingCapacity: true) }
         if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
@@ -124,29 +125,29 @@ public struct Output: Sendable {
     }
 }
 
-/// The machine's times and limits; times are in milliseconds. Everything else derives from these.
+/// The machine's timeouts and limits, from which all others are derived. Times are in milliseconds.
 public struct MachineSettings: Hashable, Sendable {
     /// The interval of a leader's heartbeats to its members.
     public var beacon: UInt64 = 150
-    /// A member that heard no leader for this long, plus a random part of it, asks for pre-votes.
+    /// A member requests pre-votes after this long without contact with a leader, plus a random fraction of this time.
     public var electionTimeout: UInt64 = 700
-    /// The time after which an unanswered request is resent.
+    /// The time without a response after which a request is resent.
     public var retransmit: UInt64 = 250
-    /// How long a leader that should hand over or change membership waits for its proposals in flight.
+    /// How long a leader waits for its in-flight proposals before a leadership transfer or a membership change.
     public var drain: UInt64 = 500
-    /// The limit of operations that wait in one machine; further ones are refused.
+    /// The most operations that may wait in one machine. Further ones are rejected.
     public var maximumWaiting = 10_000
-    /// The limit of records remembered for members that lag; beyond it they need a walk.
+    /// The most proposals that are retained for lagging members. A member that is further behind needs a walk.
     public var maximumTail = 1_024
-    /// The limit of keys being settled or copied at the same time during a sync.
+    /// The most keys that are settled or copied concurrently during a sync.
     public var syncWindow = 128
-    /// The limit of copies that one member under repair has not confirmed; the next keys are examined when half of them
-    /// are.
+    /// The most unacknowledged copies for one member under repair. The next keys are examined once half of them are
+    /// acknowledged.
     public var repairWindow = 32
     /// How many times larger that window is while no client would wait behind the copies.
     public var calmRepairFactor = 32
-    /// The number of recent changes remembered per partition; beyond them a walk is needed to find the keys in which
-    /// members differ.
+    /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
+    /// those keys.
     public var recentChanges = 512
     /// The number of keys per range sum. Attesting a key scans its range; each range takes about 140 bytes of memory.
     public var rangeKeys = 64
@@ -157,10 +158,11 @@ public struct MachineSettings: Hashable, Sendable {
 
     public init() {}
 
-    /// Settings for a node in a cluster with this many partitions: the fewer there are, the longer a member may be away
-    /// without needing a walk afterwards. Up to 1,024 partitions remember 131,072 changes together, and up to three
-    /// times as many around a mark, at about 130 bytes of memory each if keys are short. With more partitions each one
-    /// remembers 128.
+    /// Settings for a node in a cluster with this many partitions. With fewer partitions, a member may be down for
+    /// longer without needing a walk afterwards.
+    ///
+    /// Up to 1,024 partitions keep 131,072 changes in total, and up to three times as many around a mark, at about 130
+    /// bytes of memory each if keys are short. With more partitions, each one keeps 128.
     public init(partitions: Int) {
         recentChanges = min(2_048, max(128, (1 << 17) / max(1, partitions)))
     }

@@ -1,9 +1,10 @@
 public import KVProtocols
 
-/// The header of every message: the membership, ballot and purge epoch of its sender
-/// (docs/maintainers/protocol.md, "The fences").
-/// A member answers a leader only when its own membership is the same, its promise is not higher and its purge epoch is
-/// not higher; an answer repeats the header of the question.
+/// The header of every message: its sender's epoch, ballot and purge epoch (docs/maintainers/protocol.md, "The
+/// fences").
+///
+/// A member accepts a leader's message only if its own epoch is the same, and neither its promise nor its purge epoch
+/// is higher. A response repeats the header of the request.
 public struct Header: Hashable, Sendable {
     public var epoch: UInt64
     public var ballot: Ballot
@@ -18,79 +19,80 @@ public struct Header: Hashable, Sendable {
 
 /// The messages between the machines of one partition. Any message may be lost, repeated, delayed or reordered.
 public enum Message: Hashable, Sendable {
-    // Messages from a candidate, and their answers.
-    /// Would you promise? Changes nothing; asked before a ballot is raised, so that a node with a bad connection
-    /// doesn't disturb a working leader. `polite`: the leader itself agreed to hand over.
+    // Messages from a candidate, and their responses.
+    /// Polls for a promise without changing any state. It precedes raising a ballot, so that a poorly connected node
+    /// does not disrupt a working leader. `polite` means that the leader itself agreed to transfer leadership.
     case preVote(Membership, polite: Bool)
     /// Also accompanies a promise that is slow to transmit.
     case preVoteGranted
-    /// Promise to answer no lower ballot.
+    /// Requests a promise to reject lower ballots.
     case prepare(Membership, polite: Bool)
-    /// The promise is durable; the digest covers what the member holds at this moment.
+    /// The promise is durable. The digest covers the member's records at this moment.
     case promised(PartitionDigest, Found<Register>)
     /// Follows a promise: the last leader that the member followed, and its change log if the member was that leader.
     case predecessor(Ballot, ChangeHistory?)
 
-    // Messages from a leader to members, and their answers.
+    // Messages from a leader to members, and their responses.
     /// Store this new record.
     case accept(Key, Record)
-    /// Store this register; answered as a record is.
+    /// Store this transaction record. The response is `accepted`, as for any record.
     case register(Register)
     /// The record with this sequence number of the header's ballot is durable.
     case accepted(sequence: UInt64)
-    /// Like an `accept` for each of these sequence numbers, whose records your register lists. With `mayWait`, no
-    /// client waits for them, so they may share a later sync.
+    /// Like an `accept` for each of these sequence numbers, whose records are listed in the member's transaction
+    /// record. With `mayWait`, no client waits for them, so they may share a later sync.
     case apply(Range<UInt64>, mayWait: Bool)
     /// Like an `accepted` for each of these sequence numbers.
     case applied(Range<UInt64>)
-    /// Store this chosen record under the version that it has.
+    /// Store this chosen record, preserving its version.
     case copy(Key, Record)
     case copied(Key, Version)
-    /// Store these chosen records under the versions that they have.
+    /// Store these chosen records, preserving their versions.
     case copyAll(round: UInt64, [KeyRecord])
-    /// Every record of that round is durable, or a newer one of its key.
+    /// Every record of that round, or a newer record of its key, is durable.
     case copiedAll(round: UInt64)
-    /// Do you still accept my ballot? Also serves as the leader's heartbeat.
+    /// Requests confirmation that the member still accepts the ballot. Also serves as the leader's heartbeat.
     case confirm(round: UInt64)
     case confirmed(round: UInt64)
-    /// Like `confirm`, and: do you hold the same versions? A member that does not responds with `confirmed`.
+    /// Like `confirm`, but also checks that the member has the same versions. If it does not, it responds with
+    /// `confirmed`.
     case verify(round: UInt64, VersionClaim)
     case verified(round: UInt64)
-    /// What do you hold of this key?
+    /// Requests the member's record of this key.
     case query(round: UInt64, Key)
     case known(round: UInt64, Key, Record?)
-    /// What is your digest now?
+    /// Requests the member's current digest.
     case digest(round: UInt64)
     case digested(round: UInt64, PartitionDigest)
-    /// Which versions do you hold in these buckets (bit i is bucket i) after this key?
+    /// Requests the member's versions of the keys after `after` in these buckets (bit i is bucket i).
     case walk(round: UInt64, buckets: UInt64, after: Key?)
     case walked(round: UInt64, WalkPage)
-    /// What do you hold of the keys that you changed last in these buckets, and of `keys`? With `asPromised`: what did
-    /// you hold when you promised the header's ballot?
+    /// Requests the member's versions of `keys`, and of the keys that it changed most recently in these buckets. With
+    /// `asPromised`, they are the versions that it had when it promised the header's ballot.
     case recentVersions(round: UInt64, buckets: UInt64, asPromised: Bool, keys: [Key])
-    /// The versions asked for; `nil` when the member can't tell them any more.
+    /// The requested versions; `nil` if the member no longer knows them.
     case recentVersionsFound(round: UInt64, RecentVersions?)
-    /// Do you hold exactly this tombstone?
+    /// Checks whether the member has exactly this tombstone.
     case tombstone(Key, Version)
     case tombstoneHeld(Key, Version, holds: Bool)
-    /// All members hold exactly this tombstone: forget it.
+    /// Purge this tombstone, because all members have exactly this one.
     case purge(Key, Version)
 
     // Hints that safety does not depend on.
-    /// Sent by the preferred leader when it is in sync: hand over to me when it suits you.
+    /// Sent by the preferred leader when it is in sync, to request a leadership transfer at a convenient time.
     case wishToLead
-    /// Sent by a leader that stopped proposing: ask for pre-votes politely, now.
+    /// Sent by a leader that has stopped proposing. The recipient should start an election now, with `polite` set.
     case handOver
     /// Sent by a leader that stepped down.
     case resigned
-    /// Here is a newer membership than yours.
+    /// A membership that is newer than the recipient's.
     case install(Membership)
-    /// Your message was rejected: this is what I know.
+    /// The recipient's message was rejected. Contains the reason and the sender's state.
     case rejected(Rejection)
 }
 
 extension Message {
-    /// The key that the message is about; `nil` when it is about none, or about several.
+    /// The key that the message refers to; `nil` if it refers to none or to several.
     public var key: Key? {
         switch self {
         case .accept(let key, _), .copy(let key, _), .copied(let key, _), .query(_, let key), .known(_, let key, _),
@@ -109,7 +111,7 @@ extension Message {
     }
 }
 
-/// Why a message was rejected, and what the rejecting member knows.
+/// The reason why a message was rejected, and the state of the rejecting member.
 public struct Rejection: Hashable, Sendable {
     public enum Reason: UInt8, Hashable, Sendable {
         /// The member has promised a higher ballot.
@@ -120,7 +122,7 @@ public struct Rejection: Hashable, Sendable {
         case purgeEpoch
         /// The member knows a live leader.
         case leaderAlive
-        /// The member's records are corrupt where a walk asked for them, so it abstains.
+        /// The member's records are corrupt in the requested page of a walk, so it abstains.
         case storage
     }
 
@@ -137,7 +139,7 @@ public struct Rejection: Hashable, Sendable {
     }
 }
 
-/// One page of a walk, in ascending order of key. The walk continues after `next`; `nil` when it is over.
+/// One page of a walk, in ascending key order. The walk continues after `next`, which is `nil` on the last page.
 public struct WalkPage: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: Key
@@ -171,7 +173,7 @@ public struct Outgoing: Hashable, Sendable {
         self.message = message
     }
 
-    /// Moves the message out, which unlike a copy needs no reference counting. What remains must not be sent.
+    /// Moves the message out, which unlike a copy needs no reference counting. This value must not be sent afterwards.
     public mutating func takeMessage() -> Message { exchange(&message, with: .preVoteGranted) }
 
     /// See `takeMessage`.

@@ -5,7 +5,7 @@ extension PartitionMachine {
     /// The number of point-in-time scans that use memory.
     public var activeBackups: Int { replica.backups.activeCount }
 
-    /// The most that a scan queues for its client before it fails with `.overflowed`.
+    /// The most bytes that a scan queues for its client before it fails with `.overflowed`.
     package static let backupScanBytes = 64 << 20
 
     /// The ranks of the active scans.

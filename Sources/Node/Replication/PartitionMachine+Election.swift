@@ -11,19 +11,19 @@ struct Candidacy: Sendable {
     var supporters: Electorate.Set = 0
     /// The members that have promised.
     var promises: Electorate.Set = 0
-    /// The digest of what each of those members held when it promised.
+    /// The digest of each of those members at the time of its promise.
     var digests: [Int: PartitionDigest] = [:]
-    /// The registers that they showed.
+    /// The transaction records that came with their promises.
     var registers: [Int: Found<Register>] = [:]
     var sentAt: UInt64
     var giveUpAt: UInt64
 }
 
-/// Rule 1: becoming a leader. A member that hears no leader first asks for pre-votes, which changes nothing anywhere.
-/// With R of each member set willing it raises its ballot, durably, and asks for promises.
+/// Rule 1: becoming the leader. A member without contact with a leader first requests pre-votes, which change no state.
+/// Once R members of each set have granted them, it durably raises its ballot and requests promises.
 extension PartitionMachine {
-    /// Schedules the next request for pre-votes. After the loss of a leader the members try in their order of
-    /// preference, a little apart, so that competing candidates are rare; otherwise after a random part of the timeout.
+    /// Schedules the next request for pre-votes. After a leader fails, the members try in order of preference, a short
+    /// time apart, so that competing candidates are rare. Otherwise they try after a random fraction of the timeout.
     mutating func scheduleElection(now: UInt64, first: Bool) {
         if first {
             let reachable = replica.electorate.nodes.filter { !replica.lost.contains($0) }
@@ -76,14 +76,14 @@ extension PartitionMachine {
         Ballot(counter: max(highestSeen, replica.state.promised.counter) + 1, node: replica.me)
     }
 
-    /// Doubles with each candidacy that ran out of time, so that elections also end on slow disks and links.
+    /// Doubles with each candidacy that timed out, so that elections also complete on slow disks and links.
     private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(expiredCandidacies, 5) }
 
     private mutating func prepareIfSupported(in turn: inout Turn<some ReplicaStore>) {
         guard let candidacy, candidacy.phase == .preVoting,
             replica.electorate.isReadQuorum(candidacy.supporters)
         else { return }
-        // When R is small, other members may still know a live leader: they get a moment to say so.
+        // If R is small, other members may still be in contact with a leader, so they get a short time to decline.
         let waited =
             turn.now + replica.settings.electionTimeout >= candidacy.giveUpAt + replica.settings.retransmit
         let reachable = replica.reachable
@@ -94,8 +94,8 @@ extension PartitionMachine {
         prepare(polite: candidacy.polite, in: &turn)
     }
 
-    /// Raises the ballot and asks for promises. The candidate's own promise is durable before anyone hears of the
-    /// ballot, so a restarted process can't use it again.
+    /// Raises the ballot and requests promises. The candidate's own promise is durable before any other node sees the
+    /// ballot, so a restarted process cannot reuse it.
     mutating func prepare(polite: Bool, in turn: inout Turn<some ReplicaStore>) {
         guard replica.isMember else { return }
         let ballot = nextBallot
@@ -120,20 +120,20 @@ extension PartitionMachine {
             replica.sendToOthers(
                 .preVote(membership, polite: candidacy.polite), among: ~candidacy.supporters, header: header, in: &turn)
         case .preparing:
-            // The candidate's own promise must be durable before anyone hears of the ballot: its own `promised`
-            // message, which is delivered only then, shows that.
+            // The candidate's own promise must be durable before any other node sees the ballot. Its own `promised`
+            // message proves that, because it is delivered only then.
             guard candidacy.promises & replica.mine != 0 else { return }
             replica.sendToOthers(
                 .prepare(membership, polite: candidacy.polite), among: ~candidacy.promises, in: &turn)
         }
     }
 
-    // MARK: - Answers
+    // MARK: - Responses
 
     mutating func preVoteGranted(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         guard let current = candidacy, current.ballot == header.ballot else { return }
         guard current.phase == .preVoting else {
-            // The member's promise is in transit. A new ballot would only make it start again.
+            // The member's promise is in transit. A new ballot would only restart the transmission.
             let deadline = turn.now + promiseTimeout
             candidacy?.giveUpAt = max(current.giveUpAt, deadline)
             return
@@ -157,7 +157,7 @@ extension PartitionMachine {
         candidacy?.promises |= Electorate.bit(at: index)
         candidacy?.digests[index] = digest
         candidacy?.registers[index] = register
-        // The candidate's own promise is required: without it the digest of its store would not be among those
+        // The candidate's own promise is required. Without it, the digest of its store would not be among those
         // compared.
         guard let candidacy, replica.electorate.isReadQuorum(candidacy.promises),
             candidacy.promises & replica.mine != 0
@@ -181,7 +181,7 @@ extension PartitionMachine {
         leadership?.startSyncIfPossible(of: &replica, in: &turn)
     }
 
-    /// A member rejected a message of this node, as a candidate or a leader, and says why.
+    /// Handles a member's rejection of a message that this node sent as a candidate or leader.
     mutating func rejected(
         _ rejection: Rejection, by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -197,7 +197,7 @@ extension PartitionMachine {
             }
             leadership?.resendSoon()
         case .ballot:
-            // A late request for a pre-vote is rejected because of the very ballot that it led to.
+            // A delayed pre-vote request is rejected because of the very ballot that the pre-vote led to.
             guard rejection.promised > header.ballot || candidacy?.phase == .preVoting else { break }
             if let candidacy, candidacy.ballot == header.ballot {
                 self.candidacy = nil

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// Orderly handover of the lead: to the preferred leader, or because this node can't go on leading.
+/// Orderly leadership transfer, either to the preferred leader or because this node cannot continue to lead.
 extension PartitionMachine {
-    /// While another member leads well, the preferred leader asks for the lead from time to time.
+    /// While another member is a working leader, the preferred leader periodically requests a leadership transfer.
     mutating func wishToLeadIfPreferred(in turn: inout Turn<some ReplicaStore>) {
         guard !replica.isReluctant, replica.state.membership.members.first == replica.me,
             let leader, leader != replica.me, !replica.lost.contains(leader),
@@ -12,7 +12,7 @@ extension PartitionMachine {
         replica.send(.wishToLead, to: leader, in: &turn)
     }
 
-    /// A leader hands over on request only to a member that holds everything, and not during a move.
+    /// A leader transfers leadership on request only to a member that is in sync, and not during a move.
     mutating func wishedToLead(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         guard header.epoch == membership.epoch, !membership.isJoint, membership.members.first == from,
@@ -46,7 +46,7 @@ extension PartitionMachine {
     }
 
     mutating func handedOver(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
-        // A late offer, made before other members have led, would only disturb.
+        // A delayed offer, sent before another member became the leader, would only cause disruption.
         guard header.epoch == replica.state.membership.epoch, header.ballot.node == from,
             header.ballot >= replica.state.promised, leadership == nil, candidacy == nil, !isQuarantined
         else { return }
@@ -55,8 +55,8 @@ extension PartitionMachine {
 }
 
 extension Leadership {
-    /// A new membership takes precedence over other reasons to end, and a newer one over an older one; the first
-    /// deadline stays. Returns whether this reason applies now.
+    /// Schedules the end of this leadership. A new membership takes precedence over other reasons, and a newer
+    /// membership over an older one. The first deadline is kept. Returns whether this reason now applies.
     mutating func close(_ reason: Closing.Reason, deadline: UInt64) -> Bool {
         guard let closing else {
             self.closing = Closing(reason: reason, deadline: deadline)
@@ -68,12 +68,12 @@ extension Leadership {
         return true
     }
 
-    /// A leader whose disk is full must refuse writes that a quorum of other members could store, and a leader that was
-    /// told to stop will be gone soon. Both hand over to the first of the other members that holds everything, and so
-    /// does a quarantined leader.
+    /// Transfers leadership to the first other member that is in sync, if this node is full, stopping or quarantined. A
+    /// leader with a full disk has to reject writes that a quorum of other members could store, and a stopping leader
+    /// will be gone soon.
     ///
-    /// The other members must be a quorum that is reachable now, without this node: with fewer nobody could lead, and
-    /// not even reads would be answered.
+    /// The other members must form a quorum without this node, and be reachable now. With fewer, no member could lead,
+    /// and not even reads would be served.
     mutating func handOverIfReluctant(of replica: inout Replica, now: UInt64) {
         let settings = replica.settings
         let isLeaving = replica.leavers.contains(replica.me)
@@ -99,8 +99,9 @@ extension Leadership {
             others & Electorate.bit(at: index) != 0
                 && replica.state.membership.members.contains(electorate.nodes[index])
         }
-        // A member that lacks something can lead too, and learns it from the others while clients wait a little longer.
-        // A full one would have to store the writes in flight again, and could serve no more than this node.
+        // A lagging member can also lead. It learns the missing records from the other members while clients wait a
+        // little longer. A member with a full disk would have to store the in-flight writes again, and could serve no
+        // more than this node.
         let inSync: [Int] = successors.filter(isInSync)
         let successor: Int? =
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
@@ -112,7 +113,7 @@ extension Leadership {
             reason: .handOver(electorate.nodes[successor]), deadline: now + (isLeaving ? 8 : 1) * settings.drain)
     }
 
-    /// Repeated only from time to time, as the other members' disks may be full too.
+    /// The transfer is repeated only periodically, because the other members' disks may be full too.
     private func mayHandOverAsFull(of replica: inout Replica, now: UInt64) -> Bool {
         replica.diskIsFull && now >= replica.keepsLeadUntil && !replica.state.membership.isJoint && isComplete
     }

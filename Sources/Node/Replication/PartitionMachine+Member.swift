@@ -1,14 +1,16 @@
 import KVProtocols
 
-/// How a member handles messages: the fences of every rule, and the promises and stores of rules 1, 2, 8 and 9.
+/// How a member handles messages: the fences, which apply to every rule, and the promises and writes of rules 1, 2, 8
+/// and 9.
 extension PartitionMachine {
     /// How far one message can raise a counter beyond `CounterRange.plausible`.
     private static let counterStep: UInt64 = 1 << 20
 
-    /// Believing a number just below the limit would leave no next one. The ceiling also rises for a message that it
-    /// rejects, so that resent messages reach a replica whose peers are ahead of it.
+    /// Whether the message's counters are low enough to accept. Accepting one just below the limit would leave no next
+    /// value. The ceiling also rises for a rejected message, so that resent messages reach a replica whose peers are
+    /// ahead of it.
     ///
-    /// The codec cannot check this: it does not know the replica, and it also carries versions that clients make up.
+    /// The codec cannot check this: it does not know the replica, and it also carries arbitrary versions from clients.
     private mutating func isPlausible(_ header: Header, _ message: Message) -> Bool {
         var largest = max(header.ballot.counter, header.purgeEpoch, header.epoch)
         switch message {
@@ -57,12 +59,12 @@ extension PartitionMachine {
             wishedToLead(header, from: from, in: &turn)
         case .install(let membership):
             if leadership == nil, from == leader || header.ballot > replica.state.promised {
-                // The leader has it already.
+                // The leader has already adopted this membership.
                 adoptIfNewer(membership, in: &turn)
             } else {
                 consider(membership, in: &turn)
             }
-        // Answers to a candidate, or to a leader.
+        // Responses to a candidate or a leader.
         case .preVoteGranted:
             preVoteGranted(by: from, header, in: &turn)
         case .predecessor(let followed, let history):
@@ -86,12 +88,12 @@ extension PartitionMachine {
         }
     }
 
-    /// Whether the sender's ballot passes the fences here; if not, the sender is told what this member knows. A newer
-    /// ballot or purge epoch is saved: the caller's answer must wait until that is durable.
+    /// Whether the message passes this member's fences. If not, the member responds with its own state. A higher ballot
+    /// or purge epoch is saved, and the caller's response must wait until that is durable.
     private mutating func admits(
         _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) -> Bool {
-        // A ballot names its owner: no other node may use it.
+        // A ballot names its owner, and no other node may use it.
         guard header.ballot.node == from else { return false }
         guard header.epoch == replica.state.membership.epoch else {
             if header.epoch < replica.state.membership.epoch {
@@ -135,14 +137,15 @@ extension PartitionMachine {
         }
     }
 
-    /// Carries out a leader's request: rules 2 to 4 and 7 to 9 on the member's side.
+    /// Carries out a leader's request: the member's side of rules 2 to 4 and 7 to 9.
     private mutating func obey(
         _ message: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>
     ) {
         let leader = header.ballot.node
         switch message {
         case .accept(let key, let record):
-            // Records of this ballot carry it in their version; anything else would break the order of versions.
+            // A record proposed under this ballot must have it in its version. Anything else would break the order of
+            // versions.
             guard record.version.ballot == header.ballot,
                 replica.storeIfNewer(key, record, store: &turn.store)
             else { return }
@@ -201,7 +204,7 @@ extension PartitionMachine {
         }
     }
 
-    /// A confirmation is not a vote for any record: it waits only for the promise that it repeats to be durable.
+    /// A confirmation is not a vote for any record, so it waits only until the promise that it repeats is durable.
     private func confirm(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         if turn.store.isStateDurable {
             turn.send(response, to: header.ballot.node, header)
@@ -210,7 +213,7 @@ extension PartitionMachine {
         }
     }
 
-    // MARK: - Elections of others
+    // MARK: - Responding to candidates
 
     private mutating func preVoteAsked(
         _ membership: Membership, _ header: Header, from: NodeID, polite: Bool,
@@ -239,20 +242,20 @@ extension PartitionMachine {
             return replica.reject(.leaderAlive, to: from, header, in: &turn)
         }
         guard admits(header, from: from, in: &turn) else { return }
-        // A leader that admits a late member asks it to promise the ballot under which it leads already.
+        // The sender may already be the leader, which requests a late member's promise for its current ballot.
         let timeout = replica.settings.electionTimeout
         electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
         if let register = turn.store.register.value, register.isLong {
-            // This overtakes the promise, and tells the candidate to keep waiting. Older releases ignore it.
+            // This message overtakes the promise, and makes the candidate keep waiting. Older releases ignore it.
             turn.send(.preVoteGranted, to: from, header)
         }
         guard transfersLogs else { return }
         turn.sendWhenDurable(replica.logTransfer.report(under: replica.state.membership), to: from, header)
     }
 
-    /// Whether a leader other than the candidate was heard recently, and its connection is still open.
+    /// Whether there was recent contact with a leader other than the candidate, and its connection is still open.
     func hasLiveLeader(besides candidate: NodeID, now: UInt64) -> Bool {
         let timeout = replica.settings.electionTimeout / 2
         if let leadership { return now < leadership.confirmation.confirmedAt + timeout }

@@ -1,13 +1,14 @@
 import KVProtocols
 
-/// Rule 8: adopting memberships, and giving up the lead in an orderly way.
+/// Rule 8: adopting memberships, and ending a leadership in an orderly way.
 extension PartitionMachine {
-    /// Considers a membership from the cluster map or a peer. A leader first lets its own writes end, so that a planned
-    /// change makes no outcome unknown. A message that needs the newer membership at once is handled elsewhere.
+    /// Handles a membership from the cluster map or a peer. A leader first lets its in-flight writes finish, so that a
+    /// planned change makes no outcome unknown. A message that needs the newer membership immediately is handled
+    /// elsewhere.
     ///
-    /// A member with a live leader makes sure that the leader knows the new membership, and stays in the current one
-    /// until the leader asks it to promise in the new one: without its members' answers the leader's writes could not
-    /// end.
+    /// A follower with a live leader notifies the leader of the new membership. It stays in the current one until the
+    /// leader requests its promise in the new one, because the leader's writes cannot finish without its followers'
+    /// responses.
     mutating func consider(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
         let epoch = replica.state.membership.epoch
         guard membership.epoch > epoch, membership.epoch >= fence else { return }
@@ -24,7 +25,7 @@ extension PartitionMachine {
         }
     }
 
-    /// Adopts the announced membership when the leader was lost, or has not introduced it in time.
+    /// Adopts the announced membership if the leader has failed, or has not switched to it in time.
     mutating func adoptAnnounced(in turn: inout Turn<some ReplicaStore>) {
         guard let announced,
             leadership != nil || turn.now >= announced.until || !hasLiveLeader(besides: replica.me, now: turn.now)
@@ -42,8 +43,8 @@ extension PartitionMachine {
         guard membership.epoch > old.epoch, membership.epoch >= fence else { return }
         if let announced, announced.membership.epoch <= membership.epoch { self.announced = nil }
         let led = leadership != nil
-        // The other members wait for this node to introduce the membership, as a leader that is no member any more
-        // can't do it later.
+        // The other members wait for this node to introduce the membership. A leader that is no longer a member cannot
+        // do that later, so it does it now.
         if led, !membership.contains(replica.me) { replica.sendToOthers(.install(membership), in: &turn) }
         stepDown(in: &turn)
         if isStale(under: membership, knowing: old.epoch, digest: turn.store.digest) {
@@ -60,13 +61,13 @@ extension PartitionMachine {
             prepare(polite: true, in: &turn)
         } else {
             scheduleElection(now: turn.now, first: true)
-            // The previous leader tries first: it drops no waiting operations.
+            // The previous leader gets to try first, so that no waiting operations are dropped.
             electionAt += replica.settings.beacon
         }
     }
 
-    /// Whether this node's records must be wiped: it joins again, and its old records predate what was chosen without
-    /// it; or it left, and the move away from it is final.
+    /// Whether this node's records must be wiped. Either it is rejoining, and its old records predate those that were
+    /// chosen without it, or it has left and that move is complete.
     private func isStale(under membership: Membership, knowing epoch: UInt64, digest: PartitionDigest) -> Bool {
         if let joinEpoch = membership.joinEpoch(of: replica.me), membership.contains(replica.me) {
             return joinEpoch > epoch
@@ -74,9 +75,9 @@ extension PartitionMachine {
         return !membership.isJoint && (digest != PartitionDigest() || isQuarantined)
     }
 
-    // MARK: - Leaving the lead
+    // MARK: - Ending a leadership
 
-    /// Stops proposing. Once nothing is in flight, or at the deadline, does what the reason requires.
+    /// Stops proposing. Once nothing is in flight, or at the deadline, takes the action that `reason` specifies.
     mutating func close(_ reason: Leadership.Closing.Reason, in turn: inout Turn<some ReplicaStore>) {
         let counts = leadership?.close(reason, deadline: turn.now + replica.settings.drain)
         if counts == true { closeIfDrained(in: &turn) }
@@ -97,7 +98,8 @@ extension PartitionMachine {
             // would otherwise depose each other indefinitely.
             prepare(polite: false, in: &turn)
         case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
-            // The successor must not lead so early that proposals in flight get an unknown outcome.
+            // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
+            // unknown outcome.
             self.leadership?.closing = nil
         case .handOver where turn.now < closing.deadline && leadership.leavesLargeRegister:
             self.leadership?.writeRegister(of: &replica, in: &turn)
@@ -109,8 +111,8 @@ extension PartitionMachine {
         }
     }
 
-    /// The successor of a leader that is no member any more: the first member that holds everything. Without a named
-    /// successor the other members would wait for this node, and clients for them.
+    /// The successor of a leader that is no longer a member: the first member that is in sync. Without a named
+    /// successor, the other members would wait for this node, and clients would wait for them.
     private func successor(under membership: Membership) -> NodeID? {
         guard let leadership, !membership.contains(replica.me) else { return nil }
         return membership.members.first { member in
@@ -121,8 +123,9 @@ extension PartitionMachine {
 
     // MARK: - Recovery
 
-    /// Rule 11: from now on rejects memberships of a lower epoch, whatever their source. What this member reported
-    /// about itself stays true until the recovery's own membership arrives; it continues in the one that it has.
+    /// Rule 11: from now on, rejects memberships with a lower epoch, regardless of their source. The state that this
+    /// member reported therefore stays valid until the recovery's own membership arrives. Until then, the member
+    /// continues in its current membership.
     mutating func raiseFence(to epoch: UInt64) {
         fence = max(fence, epoch)
         if let announced, announced.membership.epoch < fence { self.announced = nil }
@@ -131,7 +134,7 @@ extension PartitionMachine {
         }
     }
 
-    /// Called with the newly adopted membership, before it is saved. Ballots continue above all that were ever issued,
+    /// Called with the newly adopted membership, before it is saved. Ballots continue above every ballot ever issued,
     /// including those that the members have forgotten, so that no version is issued twice.
     private mutating func beginRecovery(wasMember: Bool, store: inout some ReplicaStore) {
         let membership = replica.state.membership
@@ -140,10 +143,10 @@ extension PartitionMachine {
         guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.me) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeen = max(highestSeen, replica.state.promised.counter)
-        // The folders date from different moments: nobody can tell what happened between them.
+        // The data directories date from different times, so the changes between those times are unknown.
         guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
-        // An operator has accepted a loss, so whatever is left in a corrupt replica is the best data there is.
+        // An operator has accepted data loss, so the records that remain in a corrupt replica are the best available.
         guard isQuarantined, membership.previous?.contains(replica.me) == true else { return }
         store.acceptLoss()
         replica.endQuarantine(store: &store)

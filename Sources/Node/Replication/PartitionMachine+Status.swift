@@ -1,39 +1,42 @@
 public import KVProtocols
 
-/// The state of a machine that others may read. No decision of the protocol depends on it.
+/// The machine's state, as exposed to other components. No protocol decision depends on it.
 extension PartitionMachine {
-    /// The partition's state as the store holds it.
+    /// The partition's state as saved in the store.
     public var state: PartitionState { replica.state }
     public var isMember: Bool { replica.isMember }
     public var isLeading: Bool { leadership != nil }
     /// Whether `Input.turnEnd` would have an effect. An ordinary getter would copy the machine, which has kilobytes.
     public var awaitsTurnEnd: Bool { mutating get { leadership?.awaitsTurnEnd == true } }
-    /// Whether the records were found to differ from the digest. Only a wipe or an accepted loss ends that.
+    /// Whether the records were found to differ from the digest. Only a wipe or an accepted data loss ends a
+    /// quarantine.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
     public var auditWork: AuditWork { replica.integrity.work }
-    /// How often a leader claimed other versions than this replica returned, although both were given the same records.
+    /// How often a leader's claim differed from this replica's versions, although both were given the same records.
     public var mismatches: UInt64 { replica.mismatches }
 
     /// The ballot under which this machine leads; `nil` when it does not.
     public var leadingBallot: Ballot? { leadership?.ballot }
 
-    /// Whether this leader knows every key, and every key is chosen in every member set in force.
+    /// Whether this leader knows every key, and every key is chosen in every active member set.
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
     /// Whether this leader can serve nothing, because it has too few members to learn the keys.
     public var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
 
-    /// Whether this leader is repairing a member that has answered since this time.
+    /// Whether this leader is repairing a member that has responded since this time.
     public func isRepairing(since time: UInt64) -> Bool { (leadership?.repair?.workedAt).map { $0 >= time } ?? false }
 
-    /// The number of keys that this leader can't answer for: its record is damaged, and no other member has supplied an
-    /// intact one.
+    /// The number of keys that this leader cannot serve, because its record is corrupt and no other member has supplied
+    /// an intact one.
     public var damagedCount: Int { leadership?.knownKeys.damagedCount ?? 0 }
 
-    /// Members that are not known to hold everything; empty unless this machine leads. A member that is only a moment
-    /// behind is not listed: one that has not confirmed something chosen is, once two resends went unanswered, and this
-    /// node once its own disk has been busy for as long, while it is quarantined, and during the audit that
-    /// precedes dropping a replica. O(writes that some member has not confirmed).
+    /// The members that are not known to have every record; empty unless this machine leads.
+    ///
+    /// A member that is only briefly behind is not listed. One that has not acknowledged a chosen proposal is listed
+    /// after two resends without a response. This node is listed once its own disk has been busy for as long, while it
+    /// is quarantined, and during the audit that precedes dropping a replica. O(writes that some member has not
+    /// acknowledged).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
@@ -54,7 +57,7 @@ extension PartitionMachine {
     package var awaited: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
-        // No member has seen the writes of a transaction whose record is uncommitted.
+        // No member has seen a transaction's writes while its transaction record is uncommitted.
         let oldest: UInt64 =
             (proposals.firstUnchosen..<proposals.next).first { !proposals.isChosen($0) && proposals[$0].part != .held }
             ?? proposals.next
@@ -82,12 +85,12 @@ extension PartitionMachine {
     /// For simulators and tests, between steps. Servers do not call it, because it visits every pending operation.
     public func checkInvariants() -> [String] { leadership?.checkInvariants(electorate: replica.electorate) ?? [] }
 
-    /// The changes after `version`, for watchers. With `nil` the answer is the version from which changes can be
-    /// reported; whatever is acknowledged from then on will be.
+    /// The changes after `version`, for watchers. For `nil`, the result is the version from which changes can be
+    /// reported. Every write that is acknowledged from then on will be reported.
     ///
-    /// Cost: O(log changes). When `version` is older than the log, as after an election,
-    /// O(`MachineSettings.recentChanges`) and a look-up in the store for each change found.
-    /// - Parameter prefix: the changes of other keys may be left out.
+    /// Cost: O(log changes). If `version` is older than the log, as after an election, the cost is
+    /// O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.
+    /// - Parameter prefix: changes of keys without this prefix may be omitted.
     public mutating func changes(
         after version: Version?, prefix: [UInt8] = [], limit: Int, now: UInt64, store: some ReplicaStore
     ) -> Changes {
@@ -96,13 +99,13 @@ extension PartitionMachine {
     }
 }
 
-/// The position of a leader's walk through the keys; for people, never for a decision.
+/// The progress of a leader's walk through the keys. It is for display only, and no decision depends on it.
 public struct WalkPosition: Hashable, Sendable {
     /// The buckets in which members differ: only their keys are compared.
     public var buckets: UInt64
     /// The walk has passed every key up to and including this one; `nil` at its beginning.
     public var after: Key?
-    /// Everything was compared; repairs of the differences may still be in flight.
+    /// Whether all keys have been compared. Repairs of the differences may still be in flight.
     public var isOver: Bool
 
     public init(buckets: UInt64, after: Key?, isOver: Bool) {

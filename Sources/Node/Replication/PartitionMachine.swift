@@ -1,29 +1,30 @@
 public import KVProtocols
 
-/// The replication protocol of one partition on one node: docs/maintainers/protocol.md, rule by rule, as a pure
-/// state machine.
+/// The replication protocol for one partition on one node, as a pure state machine. It implements the rules in
+/// docs/maintainers/protocol.md.
 ///
-/// All durable state is in the store; losing the machine loses only roles and waiting operations. Time, randomness and
-/// completions are inputs, so the same inputs give the same outputs. Not safe for concurrent use: one thread steps it.
+/// All durable state is in the store, so discarding the machine loses only its role and its waiting operations. Time,
+/// randomness and completions are inputs, so the same inputs give the same outputs. Not safe for concurrent use: one
+/// thread steps it.
 public struct PartitionMachine: Sendable {
     var replica: Replica
-    /// The node that is believed to lead, perhaps this one; used for routing, never for safety.
+    /// The node that is believed to be the leader, possibly this one. It is used for routing, never for safety.
     public internal(set) var leader: NodeID?
-    /// The state of the lead, while this node leads.
+    /// The leader's state, while this node leads.
     var leadership: Leadership?
     /// The state of the candidacy, while this node tries to become leader.
     var candidacy: Candidacy?
-    /// How often this node has waited in vain for promises since it last knew a leader.
+    /// How many of this node's candidacies have timed out waiting for promises since it last knew a leader.
     var expiredCandidacies: Int = 0
     /// Memberships of a lower epoch than this are rejected: see `Input.fence`.
     public var fence: UInt64 = 0
-    /// A newer membership that the leader is expected to introduce, and until when this node waits for that.
+    /// A newer membership that the leader is expected to introduce, and the time until which this node waits for that.
     var announced: (membership: Membership, until: UInt64)?
 
     var random: SplitMix64
-    /// When a live leader was last heard.
+    /// The time of the last contact with a live leader.
     var heardAt: UInt64
-    /// When to ask for pre-votes if no leader is heard before.
+    /// When to request pre-votes, unless there is contact with a leader before then.
     var electionAt: UInt64
     /// The highest ballot counter in any message so far.
     var highestSeen: UInt64
@@ -46,8 +47,8 @@ public struct PartitionMachine: Sendable {
         set { replica.sendsMarkers = newValue }
     }
 
-    /// The nodes whose disks are full. A leader does not hand over to them, and rejects values that waited for their
-    /// turn if it is one of them or needs one for a write quorum. No safety rule depends on it.
+    /// The nodes whose disks are full. A leader does not transfer leadership to them. It rejects queued writes of
+    /// values if it is one of them, or needs one of them for a write quorum. No safety rule depends on this.
     package var fullNodes: [NodeID] {
         get { replica.fullNodes }
         set { replica.fullNodes = newValue }
@@ -73,8 +74,8 @@ public struct PartitionMachine: Sendable {
         scheduleElection(now: now, first: true)
     }
 
-    /// Applies the rules to one input. Cost: O(1) and a few look-ups in the store, except for `.tick` (bounded by what
-    /// waits) and pages of a walk (bounded by the page).
+    /// Applies the rules to one input. Cost: O(1) and a few lookups in the store, except for `.tick` (bounded by the
+    /// pending work) and pages of a walk (bounded by the page size).
     public mutating func step(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
         switch input {
         case .message(let from, let header, let message):
@@ -101,8 +102,8 @@ public struct PartitionMachine: Sendable {
             replica.regain(node)
             leadership?.resendSoon()
         case .damaged(let key):
-            // A leader settles the key at once, as if a client had asked for it. A member need not do anything: its
-            // digest differs, and its leader compares digests. A single node has nobody to ask.
+            // A leader settles the key immediately, as if a client had requested it. A follower need not do anything,
+            // because its digest differs and its leader compares digests. A sole replica has no peer to query.
             guard leadership != nil, replica.electorate.nodes.count > 1,
                 case .damaged = turn.store.record(of: key)
             else { return }
@@ -150,11 +151,12 @@ public struct PartitionMachine: Sendable {
         tickElection(in: &turn)
         guard let confirmedAt = leadership?.confirmation.confirmedAt else { return }
         if turn.now >= confirmedAt + 2 * replica.settings.electionTimeout {
-            // No quorum follows this leader. It resigns, so that clients are told and a better connected member may
-            // try.
+            // No quorum follows this leader. It resigns, so that clients get a response and a better connected member
+            // can run for election.
             return resign(in: &turn)
         }
-        // It could hand over only after it has synced. The members that have space elect one of their own.
+        // This leader could transfer leadership only after its sync, for which it has no space. It resigns, so that the
+        // members with space elect one of their own.
         if leadership?.lacksSpaceToSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
             return resign(in: &turn)
         }
@@ -163,7 +165,8 @@ public struct PartitionMachine: Sendable {
         closeIfDrained(in: &turn)
     }
 
-    /// A leader that counted by another policy resigns: what it took for chosen may not be.
+    /// Adopts a new policy. A leader that counted quorums by the old one resigns, because records that it considered
+    /// chosen may not be.
     private mutating func count(by policy: ReplicationPolicy, in turn: inout Turn<some ReplicaStore>) {
         guard policy != replica.policy else { return }
         replica.policy = policy
@@ -184,10 +187,10 @@ public struct PartitionMachine: Sendable {
         }
     }
 
-    // MARK: - The end of a lead
+    // MARK: - Stepping down
 
-    /// Ends this node's lead or candidacy. Writes that were proposed but not chosen are answered with `unknown`, the
-    /// rest is refused.
+    /// Ends this node's leadership or candidacy. Writes that were proposed but not chosen get the outcome `unknown`,
+    /// and all other operations are rejected.
     mutating func stepDown(in turn: inout Turn<some ReplicaStore>) {
         candidacy = nil
         guard let leadership else { return }
@@ -202,7 +205,7 @@ public struct PartitionMachine: Sendable {
         leadership.end(.notLeader(leader: leader), electorate: replica.electorate, in: &turn)
     }
 
-    /// Gives up the lead and tells the other members, which then need not wait for a timeout.
+    /// Steps down and notifies the other members, so that they need not wait for a timeout.
     mutating func resign(in turn: inout Turn<some ReplicaStore>) {
         if leadership != nil { replica.sendToOthers(.resigned, in: &turn) }
         stepDown(in: &turn)

@@ -1,19 +1,19 @@
 import KVProtocols
 
-/// What the leader knows about one member.
+/// The leader's view of one member.
 struct PeerProgress: Sendable {
     /// The member has promised this ballot.
     var hasPromised = false
     var preparedAt: UInt64 = 0
-    /// The buckets in which the member may lack something.
+    /// The buckets in which the member may lack records.
     var lackingBuckets: UInt64 = 0
     /// The buckets in which the member's digest differed from the leader's when both promised.
     private(set) var differingBuckets = UInt64.max
-    /// The member held nothing when it promised and has not been repaired yet: all it has came from this leader.
+    /// The member was empty when it promised and has not been repaired yet, so all its records came from this leader.
     var isNew = false
     /// No repair of the member starts before this time, because its records are corrupt.
     var repairableAt: UInt64 = 0
-    /// Limits how many unanswered requests are resent, and how often.
+    /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
     /// Its votes, by the sequence numbers of the proposals.
     var votes = ResponseProgress()
@@ -31,8 +31,8 @@ struct PeerProgress: Sendable {
 extension Leadership {
     func isInSync(_ index: Int) -> Bool { peers[index].isInSync && repair?.member != index }
 
-    /// Records that these members may lack the newest record of the key. The leader itself is never marked, as the
-    /// others are judged by it.
+    /// Records that these members may lack the newest record of the key. The leader itself is never marked, because the
+    /// other members are compared with it.
     mutating func markMayLack(_ key: Key, of set: Electorate.Set) {
         let bit = PartitionDigest.bit(of: key)
         for index in peers.indices where set & ~mine & Electorate.bit(at: index) != 0 {
@@ -40,7 +40,7 @@ extension Leadership {
         }
     }
 
-    /// Makes every unanswered request due for resending.
+    /// Makes every request that has no response due for resending.
     mutating func resendSoon() {
         proposals.resendSoon()
         for key in queries.keys { queries[key]?.sentAt = 0 }
@@ -56,7 +56,8 @@ extension Leadership {
         confirmation.resendSoon()
     }
 
-    /// Asks the members again that have not promised this leader's ballot, as they don't count towards a quorum.
+    /// Repeats `prepare` to the members that have not promised this leader's ballot, because they do not count towards
+    /// a quorum until they have.
     mutating func askForPromises(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let reachable = replica.reachable & ~mine
         for (index, node) in replica.electorate.nodes.enumerated() where reachable & Electorate.bit(at: index) != 0 {

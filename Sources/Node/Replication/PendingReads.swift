@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Results that are decided but show proposals that are not committed yet.
+/// Read results that have been evaluated, but reveal proposals that are not committed yet.
 ///
 /// A read takes its result at its place in the order of proposals and waits only for those before it. It therefore
 /// neither starves behind later writes of a hot key nor delays them.

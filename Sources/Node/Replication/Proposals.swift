@@ -8,8 +8,8 @@ struct Proposals: Sendable {
     /// A record proposed under this ballot, kept until every member has it.
     struct Flight: Sendable {
         let key: Key
-        /// The proposed record. It is released once it is chosen and, if anybody watches, reported; from then on the
-        /// store has it.
+        /// The proposed record. It is freed once it is chosen and reported to any watchers. From then on, it is read
+        /// from the store.
         var record: Record?
         var acks: Electorate.Set
         /// The client's operation that waits for this proposal.
@@ -19,7 +19,8 @@ struct Proposals: Sendable {
         /// The length of the record's value.
         let bytes: Int
         var part = Part.none
-        /// How many proposals, from this one on, watchers hear of together: those of one transaction.
+        /// The number of proposals, starting with this one, that are reported to watchers together because they belong
+        /// to one transaction.
         var together: UInt16 = 1
         var isChosen = false
         /// A renewal, which is left out of the change log.
@@ -27,10 +28,10 @@ struct Proposals: Sendable {
         var sentAt: UInt64
     }
 
-    /// What a proposal has to do with a transaction.
+    /// A proposal's role in a transaction.
     enum Part: Sendable {
         case none
-        /// A write that nobody has heard of, as its transaction is not chosen.
+        /// A write that has not been proposed to the members, because its transaction is not chosen yet.
         case held
         case released
     }

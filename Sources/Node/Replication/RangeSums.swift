@@ -21,7 +21,7 @@ struct RangeSums: Sendable {
 
         /// The inclusive upper bound; `nil` for the last range.
         let last: Key?
-        /// A copy of its beginning, so that a search does not have to fetch a key from memory at every step.
+        /// A copy of the first bytes of `last`, so that a search need not fetch a key from memory at every step.
         let head: KeyHead
         var sum: UInt64
         /// An estimate that sizes scans.
@@ -138,7 +138,7 @@ struct RangeSums: Sendable {
         return .corrupt(upTo: spans[index].last)
     }
 
-    /// The remainder of a split range decides for all pieces that were subtracted from it.
+    /// Gives the pieces that were split off a range the state that was found for its remainder.
     private mutating func resolveProvisional(before remainder: Int, as state: Span.State) {
         var index = remainder
         while followsProvisional(index) {

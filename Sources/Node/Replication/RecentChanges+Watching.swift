@@ -1,42 +1,44 @@
 import KVProtocols
 
-/// What watches need: whether all changes since some version are known, and which they are.
+/// Support for watches: whether all changes since a version are known, and which they are.
 extension RecentChanges {
-    /// Clears the list as the records are wiped. Changes that were chosen and forgotten without this node can't be
-    /// reported before `begin`.
+    /// Clears the list when the records are wiped. No changes can be reported until `begin`, because some may be chosen
+    /// and purged without this node.
     mutating func wipe() {
         self = RecentChanges(capacity: capacity)
     }
 
-    /// To be called when a higher ballot is promised: after a wipe, this node stores whatever is written from then on,
-    /// and no tombstone of that is forgotten before this node has held it.
+    /// Must be called when a higher ballot is promised. After a wipe, this node stores every write from this point on,
+    /// and none of those tombstones is purged before this node has stored it.
     mutating func begin(_ ballot: Ballot) {
         if let incomplete = unseen.endLeading(isComplete: false) { forget(before: incomplete) }
         if completeAfter == nil { completeAfter = Version(ballot: ballot, sequence: 0) }
     }
 
-    /// To be called when this node, as leader, knows every key.
+    /// Must be called when this node, as the leader, knows every key.
     mutating func complete() { _ = unseen.endLeading(isComplete: true) }
 
-    /// Something was chosen before this ballot that no member here has heard of.
+    /// Marks the history before this ballot as incomplete, because a change may have been chosen that the members here
+    /// have not seen.
     mutating func forget(before ballot: Ballot) {
         guard let complete = completeAfter else { return }
         completeAfter = max(complete, Version(ballot: ballot, sequence: 0))
     }
 
-    /// Up to this version there were transactions. The list does not tell which changes belong together, so older
-    /// positions can't be resumed from it.
+    /// Marks the history up to this version as incomplete, because it contains transactions. The list does not record
+    /// which changes belong together, so watches cannot resume from older positions.
     mutating func forget(upTo version: Version) {
         if let complete = completeAfter { completeAfter = max(complete, version) }
     }
 
-    /// Other members had this version when the node of this ballot began to lead, and that node had an older one.
+    /// Records that other members had this version when this node was elected under `ballot`, while this node had an
+    /// older one.
     mutating func learn(_ version: Version, under ballot: Ballot) {
         guard let complete = completeAfter, version > complete, version.ballot < ballot else { return }
         if !unseen.learn(version, completeAfter: complete) { forget(before: ballot) }
     }
 
-    /// The node of this ballot writes the key before it knows what other members have.
+    /// Records that this node, leading under `ballot`, writes the key before it knows the other members' versions.
     mutating func writeUnread(_ key: Key, over held: Version, under ballot: Ballot) {
         if !unseen.write(key, over: held, under: ballot) { forget(before: ballot) }
     }
@@ -45,8 +47,8 @@ extension RecentChanges {
         let key: Key
         /// The remembered versions, ascending.
         var versions: [Version]
-        /// This node held a higher version than afterwards: its record was damaged, and another member's took its
-        /// place. If only this node had the higher version, it was never chosen.
+        /// Whether the key's version decreased on this node, because its record was corrupt and was replaced by another
+        /// member's. If only this node had the higher version, it was never chosen.
         var hasSteppedBack: Bool
     }
 
@@ -75,10 +77,10 @@ extension RecentChanges {
     /// Whether this node, which leads under `ballot` and knows every key, has stored or restamped every change after
     /// `version`.
     ///
-    /// A change that was replaced before it got here left a gap in its leader's sequence numbers, unless it was that
-    /// leader's last. So there must be no change of a later leader, which could have replaced that last one without a
-    /// trace. Changes that nobody replaced were present when this node compared every key, and those that it replaced
-    /// then, unread, are in `unseen`.
+    /// A change that was overwritten before it reached this node left a gap in its leader's sequence numbers, unless it
+    /// was that leader's last change. There must therefore be no change from a later leader, which could have
+    /// overwritten that last one without a trace. Changes that were never overwritten were present when this node
+    /// compared every key. Those that this node overwrote at that time, without reading them, are in `unseen`.
     func isWhole(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []
@@ -95,7 +97,7 @@ extension RecentChanges {
         }
     }
 
-    /// Whether such a change is known. A leader that knows every key has heard of the newest change of each.
+    /// Whether a change with this version is known. A leader that knows every key has seen the newest change of each.
     private func hasHeard(of version: Version) -> Bool {
         version.sequence == 0 || version == completeAfter || unseen.versions.contains(version)
             || older.contains { $0.after == version || $0.before == version }

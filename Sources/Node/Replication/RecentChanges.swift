@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// The last changes to one partition's records on this node: a bounded list in memory, in order of time.
+/// The most recent changes to one partition's records on this node: a bounded, chronological list in memory.
 ///
-/// After the loss of a leader members differ by what it had in flight, so nearly every key in which they differ is
-/// among the last that one of them changed. A mark preserves a moment: what was held then can still be told after later
-/// changes, until there are too many of them.
+/// After a leader fails, the members differ by the writes that it had in flight. Nearly every key in which they differ
+/// is therefore among the recent changes of one of them. A mark preserves a point in time: the versions at the mark can
+/// still be reported after later changes, until there are too many of those.
 struct RecentChanges: Sendable {
     struct Mark: Hashable, Sendable {
         let ballot: Ballot
-        /// The digest of everything held at that moment.
+        /// The digest of all records at that moment.
         let digest: PartitionDigest
     }
 
@@ -19,24 +19,24 @@ struct RecentChanges: Sendable {
         let after: Version?
     }
 
-    /// The average key length that there is room for; with longer keys the list holds fewer changes.
+    /// The average key length that the list is sized for. With longer keys, it holds fewer changes.
     private static let keyBytes = 64
 
-    /// For at least this many of the last changes, the newest version of a key is known whatever the capacity: a late
-    /// message must not replace a newer record that is damaged.
+    /// Regardless of the capacity, the newest version of a key is known for at least this many of the latest changes. A
+    /// delayed message must not replace a newer record that is corrupt.
     static let lastCount = 64
 
     let capacity: Int
     /// The changes up to the mark, if there is one; at most `capacity`.
     private(set) var older: [Change] = []
-    /// The changes since the mark, or since the last loss; at most twice `capacity`.
+    /// The changes since the mark, or since the list last overflowed; at most twice `capacity`.
     private(set) var newer: [Change] = []
     private var newerKeyBytes = 0
     /// The last `lastCount` changes that were dropped from the list.
     private var dropped: [RecentVersions.Entry]
-    /// The marked moment; `nil` when none was marked, or more changes followed it than there is room for.
+    /// The marked moment; `nil` if there is none, or if more changes have followed it than the list can hold.
     private(set) var mark: Mark?
-    /// The list contains every record with a higher version than this that this node stored or forgot. `nil` when that
+    /// The list contains every record with a higher version than this that this node stored or purged. `nil` if that
     /// holds for no version.
     var completeAfter: Version?
     private(set) var records: RecentRecords
@@ -44,12 +44,12 @@ struct RecentChanges: Sendable {
     /// The version that this leader is about to restamp.
     var settling: (key: Key, version: Version)?
 
-    /// The average bytes per record: there is room for as many short values as changes.
+    /// The average bytes per record, chosen so that `records` holds as many short values as the list holds changes.
     private static let recordBytes = 128
 
     /// - Parameters:
-    ///   - last: the changes known from before a restart, the latest last.
-    ///   - newest: no higher version was stored before this moment. `nil` when that is unknown.
+    ///   - last: the changes known from before a restart, oldest first.
+    ///   - newest: an upper bound for the versions stored so far; `nil` if none is known.
     init(capacity: Int, last: [RecentVersions.Entry] = [], newest: Version? = nil) {
         completeAfter = newest
         self.capacity = max(0, capacity)
@@ -74,7 +74,7 @@ struct RecentChanges: Sendable {
         newer.removeFirst(newer.count - kept)
     }
 
-    /// Keeps a record that is stored, before or after `record`.
+    /// Keeps a stored record in `records`. May be called before or after `record`.
     mutating func keep(_ key: Key, _ record: Record, _ origin: RecentRecords.Origin) {
         records.append(key, record, origin)
     }
@@ -90,7 +90,7 @@ struct RecentChanges: Sendable {
         completeAfter = highest
     }
 
-    /// Marks this moment, in place of any earlier one. O(capacity).
+    /// Marks this moment, replacing any earlier mark. O(capacity).
     mutating func makeMark(_ ballot: Ballot, digest: PartitionDigest) {
         var kept: [Change] = []
         kept.reserveCapacity(min(capacity, older.count + newer.count))
@@ -111,8 +111,8 @@ struct RecentChanges: Sendable {
         return [remembered, amongDropped].compactMap { $0 }.max()
     }
 
-    /// The keys in these buckets that changed last, each once, with the version that is held now, or was at the mark;
-    /// the latest first. O(capacity).
+    /// The most recently changed keys in these buckets, newest first and each once, with their current versions or
+    /// those at the mark. O(capacity).
     func list(buckets: UInt64, atMark: Bool) -> [RecentVersions.Entry] {
         var entries: [RecentVersions.Entry] = []
         var seen: Set<Key> = []

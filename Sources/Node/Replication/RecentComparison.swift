@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The first step of a sync: comparing recent changes, so that only buckets that differ in other keys are walked.
 struct RecentComparison: Sendable {
-    /// What a participant has reported so far.
+    /// The digest and versions that a participant has reported so far.
     struct Held: Sendable {
         let digest: PartitionDigest
         var versions: [Key: Version?]
@@ -13,7 +13,7 @@ struct RecentComparison: Sendable {
             for entry in found.entries { versions.updateValue(entry.version, forKey: entry.key) }
         }
 
-        /// The digest of everything held except these keys.
+        /// The digest of all the participant's records except these keys.
         func rest(without keys: [Key], seed: UInt64) -> PartitionDigest {
             var digest = digest
             for key in keys { digest.update(key, from: versions[key] ?? nil, to: nil, seed: seed) }
@@ -22,12 +22,12 @@ struct RecentComparison: Sendable {
     }
 
     private var held: [Int: Held]
-    /// The keys asked of each participant in this round.
+    /// The keys requested from each participant in this round.
     private(set) var questions: [Int: [Key]] = [:]
-    /// The participants that have not answered this round.
+    /// The participants that have not responded in this round.
     private(set) var waiting: Electorate.Set
-    /// In the second round, all listed keys, ascending: each participant is then asked for those that only others
-    /// listed.
+    /// In the second round, all listed keys in ascending order. Each participant is then queried for those that only
+    /// other participants listed.
     private(set) var listed: [Key]?
 
     init(_ own: RecentVersions, by me: Int, others: Electorate.Set) {
@@ -39,7 +39,8 @@ struct RecentComparison: Sendable {
         }
     }
 
-    /// Returns `false` when the answer lacks a requested key, or dates from another moment than the previous one.
+    /// Records a participant's response. Returns `false` if it lacks a requested key, or describes a different point in
+    /// time than the previous response.
     mutating func take(_ answer: RecentVersions, by index: Int) -> Bool {
         var content = Held(answer)
         if let earlier = held[index] {
@@ -52,7 +53,7 @@ struct RecentComparison: Sendable {
         return true
     }
 
-    /// Prepares the questions of the second round: each participant is asked for the keys that only others listed.
+    /// Prepares the second round, which queries each participant for the keys that only other participants listed.
     mutating func beginSecondRound() {
         let keys = listable
         listed = keys
@@ -65,7 +66,7 @@ struct RecentComparison: Sendable {
         }
     }
 
-    /// The keys that any participant listed, in ascending order, limited to as many as each can be asked for.
+    /// The keys that any participant listed, in ascending order, limited to as many as fit in one request.
     private var listable: [Key] {
         var keys: Set<Key> = []
         for content in held.values { keys.formUnion(content.versions.keys) }
@@ -86,7 +87,8 @@ struct RecentComparison: Sendable {
         let members = held.keys.sorted()
         let rests = members.compactMap { held[$0]?.rest(without: keys, seed: seed) }
         let differing = rests.dropFirst().reduce(0) { $0 | rests[0].differing(from: $1) }
-        // Equal remainders prove the listed versions. Elsewhere they are a backend's word, and the walk decides.
+        // Equal remainders prove the listed versions. In other buckets they are unverified backend results, and the
+        // walk decides.
         let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in
             Sync.Listed(
                 key: key,

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The last records that this node stored in one partition, each as it arrived. The store has only the newest record of
-/// a key; with these a new leader can report the earlier ones to watchers too. They are in memory, with a limit in
+/// The most recent records that this node stored in one partition, each as it arrived. The store has only the newest
+/// record of a key, so a new leader needs these to report earlier ones to watchers. They are in memory, with a limit in
 /// bytes.
 struct RecentRecords: Sendable {
     struct Entry: Sendable {
@@ -12,8 +12,8 @@ struct RecentRecords: Sendable {
     enum Origin: Sendable {
         /// A client's write, or a record that a leader sent.
         case written
-        /// This node led and restamped this version, which it did not know to be chosen; `.zero` if there was no
-        /// record.
+        /// This node, as the leader, restamped this version, which it did not know to be chosen; `.zero` if there was
+        /// no record.
         case settled(Version)
         case unknown
     }
@@ -62,13 +62,13 @@ struct RecentRecords: Sendable {
     }
 }
 
-/// What a node knows about changes that it did not store: where some may be missing, it can't tell a watcher that there
+/// Tracks changes that a node did not store. If some may be missing, the node cannot report to a watcher that there
 /// were none.
 struct UnseenChanges: Sendable {
     static let maximumVersions = 1_024
     static let maximumKeys = 1_024
 
-    /// Versions that other members held when this node began to lead, higher than its own.
+    /// Versions that other members had when this node was elected, and that were higher than its own.
     private(set) var versions: [Version] = []
     /// Keys that this leader wrote before it knew the other members' versions, with its own version at the time.
     private(set) var unread: [Key: Version] = [:]

@@ -1,9 +1,9 @@
 public import KVProtocols
 
-/// The versions that one member held of some keys, and its digest at the same moment.
+/// One member's versions of some keys, and its digest at the same moment.
 ///
-/// The digest is a sum over all records held, so subtracting these keys gives the sum over all others: members whose
-/// remaining sums are equal in a bucket hold the same records there, except for the listed keys (with an error
+/// The digest is a sum over all records, so subtracting these keys leaves the sum over all other keys. Members whose
+/// remaining sums are equal in a bucket have the same records there, except for the listed keys (with an error
 /// probability of about 2^-64).
 public struct RecentVersions: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
@@ -20,10 +20,9 @@ public struct RecentVersions: Hashable, Sendable {
         var cost: Int { key.bytes.count + 23 }
     }
 
-    /// The limit of a list in a message, in bytes; one key may exceed it.
+    /// The size limit of a list in a message, in bytes. A single key may exceed it.
     static let maximumBytes = 128 << 10
-    /// The limit of keys in one question: those that two members changed last, each with as many as are remembered at
-    /// most.
+    /// The most keys in one request: enough for the recent changes of two members, each at the largest capacity.
     static let maximumKeys = 4_096
 
     public var digest: PartitionDigest
@@ -36,8 +35,9 @@ public struct RecentVersions: Hashable, Sendable {
 }
 
 extension Replica {
-    /// What this node holds, or held at the mark of this ballot: the last changes in these buckets, and these keys.
-    /// `nil` when that is no longer known. O(recent changes), and a look-up for each key that is not among them.
+    /// This node's versions of `keys` and of the most recently changed keys in these buckets, either now or at the mark
+    /// of this ballot. `nil` if they are no longer known. O(recent changes), plus a lookup for each key that is not
+    /// among them.
     func recentVersions(
         buckets: UInt64, keys: [Key], asOf ballot: Ballot?, store: some ReplicaStore
     ) -> RecentVersions? {
@@ -60,7 +60,7 @@ extension Replica {
 }
 
 extension Found<Version> {
-    /// The version as walks and lists of recent versions state it: `nil` for absent, `.zero` for unreadable.
+    /// The version as walks and lists of recent versions report it: `nil` for absent, `.zero` for unreadable.
     var known: Version? {
         switch self {
         case .absent: nil

@@ -1,28 +1,28 @@
 import KVProtocols
 
-/// The repair of one member in the buckets in which it may lack something: first the recent changes are compared, then
-/// both nodes walk the buckets that differ in other keys.
+/// The repair of one member, in the buckets in which it may lack records. The recent changes are compared first, and
+/// then both nodes walk the buckets that differ in other keys.
 struct Repair: Sendable {
     let member: Int
     let buckets: UInt64
-    /// The keys in the first question to the member, until it answers.
+    /// The keys in the first request to the member, until it responds.
     var asked: [Key]?
-    /// The member's versions of recently changed keys, until they are compared; the last key first.
+    /// The member's versions of the differing keys, until they are repaired, in descending key order.
     var listed: [RecentVersions.Entry] = []
-    /// The buckets in which the member differs in other keys than those.
+    /// The buckets in which the member differs in keys other than the recently changed ones.
     var walking: UInt64 = 0
     var round: UInt64
     /// The last round whose page was requested.
     var askedRound: UInt64 = 0
     var after: Key?
-    /// The member has nothing behind `after` except what this leader has sent since: its pages need not be requested
-    /// any more.
+    /// Whether the member has no records beyond `after`, except those that this leader has sent since. Its pages then
+    /// no longer need to be requested.
     var isExhausted = false
     var isWalked = false
-    /// Copies that the member has not confirmed, in the order in which they were first sent.
+    /// Copies that the member has not acknowledged, in the order in which they were first sent.
     var pages: [Page] = []
     var sentAt: UInt64
-    /// When the repair began, or the member last answered.
+    /// When the repair began, or the member last responded.
     var workedAt: UInt64
 
     init(member: Int, buckets: UInt64, asked: [Key], round: UInt64, sentAt: UInt64) {
@@ -34,7 +34,7 @@ struct Repair: Sendable {
         workedAt = sentAt
     }
 
-    /// A repair of a member that held nothing in these buckets.
+    /// A repair of a member that had no records in these buckets.
     init(member: Int, emptyIn buckets: UInt64, round: UInt64, sentAt: UInt64) {
         self.init(member: member, buckets: buckets, asked: [], round: round, sentAt: sentAt)
         asked = nil
@@ -42,7 +42,7 @@ struct Repair: Sendable {
         isExhausted = true
     }
 
-    /// The limit of copies that a member may have unconfirmed.
+    /// The limits for the copies that a member has not acknowledged.
     struct Window {
         let copies: Int
         /// The limit of value bytes in the copies; a single larger value is still sent. Clients' writes wait behind the
@@ -56,7 +56,7 @@ struct Repair: Sendable {
         }
     }
 
-    /// Copies that are sent, and confirmed, as one message.
+    /// Copies that are sent, and acknowledged, as one message.
     struct Page: Sendable {
         let round: UInt64
         private(set) var entries: [WalkPage.Entry] = []
@@ -70,8 +70,8 @@ struct Repair: Sendable {
             bytes += record.value?.count ?? 0
         }
 
-        /// Whether the page is complete: at half of the window, so that the member stores one page while the next is in
-        /// flight; or earlier, so that other partitions on the same node don't wait too long.
+        /// Whether the page is complete. That is at half of the window, so that the member stores one page while the
+        /// next is in flight, or earlier, so that other partitions on the same node do not wait too long.
         func isFull(_ window: Window) -> Bool {
             entries.count >= max(1, min(Page.longest, window.copies / 2))
                 || bytes >= min(Page.largest, window.bytes / 2)
@@ -81,10 +81,10 @@ struct Repair: Sendable {
         private static let largest = 128 << 10
     }
 
-    /// The bytes of the values in copies that the member has not confirmed.
+    /// The total size of the values in copies that the member has not acknowledged.
     var bytes: Int { pages.reduce(0) { $0 + $1.bytes } }
 
-    /// Compares what both nodes hold of the same keys: differing keys are repaired, and buckets that differ in other
+    /// Compares both nodes' versions of the same keys. Keys that differ are repaired, and buckets that differ in other
     /// keys are walked.
     mutating func compare(_ ours: RecentVersions, _ theirs: RecentVersions, store: some ReplicaStore) {
         let keys = theirs.entries.map(\.key)
@@ -93,8 +93,8 @@ struct Repair: Sendable {
         walking = buckets & rest.differing(from: theirRest)
         var differing = theirs.entries.filter { store.version(of: $0.key).known != $0.version }
         if theirRest == PartitionDigest(), theirRest != rest {
-            // The member has nothing else, being new: the walk goes through this node's own keys, including those that
-            // were asked for.
+            // The member is new and has no other records. The walk iterates over this node's own keys, including those
+            // in the request.
             isExhausted = true
             walking = buckets
             differing.removeAll { $0.version == nil }
@@ -102,7 +102,8 @@ struct Repair: Sendable {
         listed = differing.sorted { $1.key < $0.key }
     }
 
-    /// Compares what both nodes hold behind `after`, as far as both pages reach: differing keys are repaired.
+    /// Compares both nodes' versions from `after` to the end of the range that both pages cover. Keys that differ are
+    /// repaired.
     mutating func compare(_ ours: WalkPage, _ theirs: WalkPage, round next: UInt64) {
         let reach = [ours.next, theirs.next].compactMap { $0 }.min()
         let isConsumed = theirs.entries.last.map { last in reach.map { last.key <= $0 } ?? true } ?? true
@@ -113,7 +114,7 @@ struct Repair: Sendable {
         round = next
     }
 
-    /// Limits a page to the copies that are still awaited.
+    /// Reduces a page to the copies that are still outstanding.
     mutating func replace(_ round: UInt64, by records: [KeyRecord]) {
         guard let position = pages.firstIndex(where: { $0.round == round }) else { return }
         guard !records.isEmpty else {

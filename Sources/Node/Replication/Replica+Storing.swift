@@ -12,7 +12,8 @@ extension Replica {
         claims.wrote(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
         let before = store.sum(ofBucket: bucket)
-        // No member writes an older version over a newer one: the newer one was made up by damage and never counted.
+        // No member writes an older version over a newer one, so the newer version is a result of corruption and never
+        // counted.
         if case .found(let old) = held, old > record.version {
             store.put(key, record, replacing: .damaged)
         } else {
@@ -30,11 +31,11 @@ extension Replica {
         }
     }
 
-    /// Stores a record unless the same or a newer one is present. Returns whether one of them is now: only then may
-    /// this node's vote count.
+    /// Stores a record unless the same or a newer one is present. Returns whether the store now has this record or a
+    /// newer one. Only then may this node's vote count.
     ///
-    /// Stores return versions without verifying them. A version that is not older therefore counts only once its record
-    /// was read, as damage may have made it up.
+    /// Stores return versions without verifying them. A stored version that is not older therefore counts only after
+    /// its record has been read, because it may be a result of corruption.
     @discardableResult
     mutating func storeIfNewer(_ key: Key, _ record: Record, store: inout some ReplicaStore) -> Bool {
         let held = store.version(of: key)
@@ -60,8 +61,8 @@ extension Replica {
         case .unreadable:
             return false
         case .damaged:
-            // A late record must not replace a newer one of the same leader, which may be chosen with this node's vote.
-            // A later leader knows everything that was chosen without this node's answer.
+            // A delayed record must not replace a newer one from the same leader, which may have been chosen with this
+            // node's vote. A later leader knows every chosen record without this node's response.
             if let newest = recent.newest(of: key), newest > record.version, newest.ballot >= state.promised {
                 return false
             }
@@ -70,7 +71,8 @@ extension Replica {
         }
     }
 
-    /// Stores these writes of the register like `storeIfNewer`. Returns whether this node's vote counts for each.
+    /// Stores these writes from the transaction record, like `storeIfNewer`. Returns whether this node's vote counts
+    /// for all of them.
     mutating func apply(_ sequences: Range<UInt64>, of ballot: Ballot, store: inout some ReplicaStore) -> Bool {
         guard let writes = store.register.value?.writes(sequences, of: ballot) else { return false }
         var holdsAll: Bool = true
@@ -114,7 +116,7 @@ extension Replica {
         recent.makeMark(state.promised, digest: store.digest)
     }
 
-    /// The digest of what this node held when it first promised this ballot; after a restart, the current digest.
+    /// This node's digest at the time when it first promised this ballot; after a restart, the current digest.
     mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
         if recent.mark?.ballot != state.promised { markPromise(store: store) }
         return recent.mark?.digest ?? store.digest

@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// A node's part in a partition, whatever its role: durable state, quorums, recent changes. The member and the leader
-/// share it.
+/// A node's state for one partition, regardless of its role: durable state, quorums and recent changes. The member's
+/// and the leader's rules share it.
 struct Replica: Sendable {
     let me: NodeID
     let settings: MachineSettings
     /// The quorum sizes for memberships without sizes of their own.
     var policy: ReplicationPolicy
-    /// The state in the store, also kept here because every message is judged by it.
+    /// A copy of the state in the store, because every message is checked against it.
     var state: PartitionState
     var electorate: Electorate
     var recent: RecentChanges
@@ -24,14 +24,14 @@ struct Replica: Sendable {
     /// The peers whose connection closed, in ascending order.
     private(set) var lost: [NodeID] = []
     var mayBeginRepair = true
-    /// Whether no client waits behind copies.
+    /// Whether no client requests would have to wait behind a repair's copies.
     var isCalm = false
     /// Whether the disk is full, so that records may wait long to be stored.
     var diskIsFull = false
     var fullNodes: [NodeID] = []
-    /// The nodes that were told to stop.
+    /// The nodes that are shutting down.
     var leavers: [NodeID] = []
-    /// Until then this node keeps a lead that it would rather hand over.
+    /// Until this time, this node keeps a leadership that it would otherwise transfer.
     var keepsLeadUntil: UInt64 = 0
     private var lastWalkRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
@@ -47,8 +47,8 @@ struct Replica: Sendable {
         recent = RecentChanges(
             capacity: settings.recentChanges,
             last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),
-            // An empty member may have joined after many changes; one that holds something may have missed some since
-            // its last promise.
+            // An empty member may have joined after many changes. One with records may have missed changes since its
+            // last promise.
             newest: store.digest == PartitionDigest()
                 ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
     }
@@ -58,7 +58,7 @@ struct Replica: Sendable {
     /// Whether this node should lead only when no other member does.
     var isReluctant: Bool { diskIsFull || leavers.contains(me) || integrity.isQuarantined }
 
-    /// Whether others should stand for election first. That gains nothing if their disks are full too.
+    /// Whether other members should run for election first. For a full disk, that gains nothing if theirs are full too.
     var defersElection: Bool {
         leavers.contains(me) || integrity.isQuarantined || diskIsFull && withSpace & ~electorate.bit(of: me) != 0
     }
@@ -71,7 +71,7 @@ struct Replica: Sendable {
         return set
     }
 
-    /// Returns whether the node was connected until now.
+    /// Marks a peer as disconnected. Returns whether it was connected until now.
     mutating func lose(_ node: NodeID) -> Bool {
         guard node != me, !lost.contains(node) else { return false }
         lost.append(node)
@@ -81,7 +81,7 @@ struct Replica: Sendable {
 
     mutating func regain(_ node: NodeID) { lost.removeAll { $0 == node } }
 
-    /// The refusal when too few members can be reached; `nil` when there are enough.
+    /// The rejection to return if too few members are reachable; `nil` if there are enough.
     func quorumRefusal(isWrite: Bool) -> Refusal? {
         let reachable = lost.isEmpty ? electorate.everyone : reachable
         if isWrite, !electorate.isWriteQuorum(reachable) {
@@ -109,19 +109,19 @@ struct Replica: Sendable {
 
     private var withSpace: Electorate.Set { fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) } }
 
-    /// The next number for a question about recent versions, a page of a walk, or copies.
+    /// The next round number for a request for recent versions, a page of a walk, or a page of copies.
     mutating func newWalkRound() -> UInt64 {
         lastWalkRound += 1
         return lastWalkRound
     }
 
-    /// The next number for a question about a single key.
+    /// The next round number for a query of a single key.
     mutating func newQueryRound() -> UInt64 {
         lastQueryRound += 1
         return lastQueryRound
     }
 
-    // MARK: - Statements about records
+    // MARK: - Attesting records
 
     mutating func attest(_ key: Key, is version: Version?, store: some ReplicaStore) -> Integrity.Attestation<Void> {
         integrity.attest(key, is: version, isAlone: isAlone, store: store)
@@ -156,8 +156,8 @@ struct Replica: Sendable {
 
     // MARK: - Messages
 
-    /// The header of this node's messages, as a member and as a leader: a leader's ballot is always the one that it
-    /// promised itself.
+    /// The header of this node's messages, both as a follower and as the leader. A leader's ballot is always its own
+    /// promise.
     var header: Header {
         Header(epoch: state.membership.epoch, ballot: state.promised, purgeEpoch: state.purgeEpoch)
     }
@@ -166,7 +166,7 @@ struct Replica: Sendable {
         turn.send(message, to: node, header)
     }
 
-    /// Sends a message to the members of `set` that can be reached, except this node.
+    /// Sends a message to the reachable members of `set`, except this node.
     func sendToOthers(
         _ message: Message, among set: Electorate.Set = .max, header: Header? = nil,
         in turn: inout Turn<some ReplicaStore>

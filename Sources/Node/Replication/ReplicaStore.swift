@@ -1,33 +1,34 @@
 public import KVProtocols
 
-/// One partition's durable state as its machine sees it. Changes are visible at once and durable later: messages that
-/// depend on them go into `Output.afterPersist`, which leaves only when everything staged before is on disk.
+/// One partition's durable state, as its machine sees it. Changes are visible immediately, and become durable later.
+/// Messages that depend on them go into `Output.afterPersist`, and are sent only once everything staged before them is
+/// on disk.
 public protocol ReplicaStore {
     /// The state as last saved.
     var state: PartitionState { get }
-    /// Whether the state last saved is on disk: a promise counts only then.
+    /// Whether the last saved state is on disk. A promise takes effect only then.
     var isStateDurable: Bool { get }
-    /// No higher version than this was ever put, by any process that had this store, even if its record is gone.
+    /// An upper bound for every version that any process has put into this store, even if its record is gone.
     var newest: Version { get }
     /// The digest of all records put and not purged, whether or not the backend still has them.
     var digest: PartitionDigest { get }
     /// The key of the digest's hash: the same on every member.
     var digestSeed: UInt64 { get }
 
-    /// The register of transactions as last saved.
+    /// The transaction record as last saved.
     var register: Found<Register> { get }
 
     /// While the replica is quarantined, the version that was saved with that finding.
     var quarantine: Version? { get }
 
-    /// One sum of the digest, without the marks by which `digest` announces records that failed their checksum. O(1).
+    /// One sum of the digest, without the marks that `digest` adds for records that failed their checksum. O(1).
     func sum(ofBucket bucket: Int) -> UInt64
 
     func version(of key: Key) -> Found<Version>
     func record(of key: Key) -> Found<Record>
 
-    /// Stores a record. `replacing` is the version held, as far as it is known: `.absent` and `.found` are trusted and
-    /// cost no look-up; with any other value the store itself finds out what to subtract from its digest.
+    /// Stores a record. `replacing` is the stored version, as far as it is known. `.absent` and `.found` are trusted
+    /// and cost no lookup. With any other value, the store itself determines which version to subtract from its digest.
     mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>)
     /// A `put` cannot look up the replaced version while the backend is unavailable. This does it later for one such
     /// key, and corrects the digest. Until all are settled, `versions` is `.unreadable`.
@@ -39,18 +40,19 @@ public protocol ReplicaStore {
     mutating func save(quarantine: Version?)
     /// Recomputes the digest from the records that are left. This erases the evidence of a loss. O(keys).
     mutating func acceptLoss()
-    /// Removes every record and the register; the state stays as saved.
+    /// Removes every record and the transaction record. The saved state is kept.
     mutating func wipe()
 
-    /// At most `limit` of the keys that changed last before a restart, each once, with the version that is held; the
-    /// latest last. The list may be incomplete where it would be costly: what is missing costs a walk.
+    /// At most `limit` of the keys that changed most recently before a restart, oldest first and each once, with their
+    /// stored versions. The list may be incomplete if a complete one would be expensive; missing keys only cost a walk.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
     /// Whether the key's version, or with `value` its record, can be read without waiting for a slow disk. If not, the
     /// store fetches it, and `Input.prefetched` follows. Reading it anyway is correct, but blocks the node.
     func prefetch(_ key: Key, value: Bool) -> Bool
 
-    /// Whether this step has started or met a fetch. Scans that need one report the store as unreadable.
+    /// Whether this step has started a fetch or encountered a pending one. Scans that need a fetch report the store as
+    /// unreadable.
     var isPrefetching: Bool { get }
 
     /// The value that replaces an uncommitted record of an absent key. `nil` writes a tombstone.
@@ -93,17 +95,17 @@ extension ReplicaStore {
     public var hasLostState: Bool { state == .empty && digest != PartitionDigest() }
 }
 
-/// The result of a look-up in a store.
+/// The result of a lookup in a store.
 public enum Found<Value: Sendable>: Sendable {
     case absent
     case found(Value)
-    /// The stored record fails verification: it counts neither as present nor as absent, and is replaced.
+    /// The stored record fails verification. It counts as neither present nor absent, and is replaced.
     case damaged
-    /// The store can't tell at the moment whether there is a record: the answer counts for nothing, and a record that
-    /// is there stays.
+    /// The store temporarily cannot determine whether there is a record. The result does not count, and any existing
+    /// record is kept.
     case unreadable
 
-    /// Whether the store can say what it holds.
+    /// Whether the lookup has a definite result: the record is either present or absent.
     var isTold: Bool {
         switch self {
         case .absent, .found: true

@@ -1,10 +1,10 @@
-/// Limits how much is resent to a member with unanswered requests: much if it answers, less and less often if it does
-/// not.
+/// Limits how much is resent to a member with unacknowledged requests. A member that responds gets a large window, and
+/// one that does not gets fewer resends, less often.
 ///
-/// An open connection loses nothing, so a member that stays silent on one is busy, or can't store because its disk is
-/// full. Resending everything to it four times a second would take network and processor time that the other members
-/// need. After a round without any answer the window drops to its minimum and the interval doubles; answers double the
-/// window, as after a TCP timeout (RFC 5681).
+/// An open connection loses nothing, so a member that is silent on one is busy, or cannot store records because its
+/// disk is full. Resending everything to it four times a second would take network and CPU time that the other members
+/// need. After a round without any response, the window drops to its minimum and the interval doubles. Responses double
+/// the window, as after a TCP timeout (RFC 5681).
 struct ResendWindow: Hashable, Sendable {
     static let largestWindow = 256
     private static let smallestWindow = 4
@@ -18,7 +18,7 @@ struct ResendWindow: Hashable, Sendable {
     private var nextAt: UInt64 = 0
     private var hasAnswered = true
 
-    /// The rest of a round's limits.
+    /// The remaining budget of a round.
     struct Allowance {
         fileprivate(set) var messages: Int
         fileprivate var bytes: Int
@@ -38,10 +38,10 @@ struct ResendWindow: Hashable, Sendable {
         }
     }
 
-    /// The member answered a request to store something.
+    /// Records that the member responded to a request to store something.
     mutating func answered() { hasAnswered = true }
 
-    /// Two rounds of resends have gone unanswered.
+    /// Whether two rounds of resends have had no response.
     var isSilent: Bool { !hasAnswered && window == ResendWindow.smallestWindow }
 
     /// How much may be resent now.
@@ -66,7 +66,7 @@ struct ResendWindow: Hashable, Sendable {
     private var grown: Int { min(window * 2, ResendWindow.largestWindow) }
 }
 
-/// One round of resending, to several members at once.
+/// One round of resending, to several members together.
 struct ResendRound {
     private var allowances: [ResendWindow.Allowance]
     /// The members to which more may be resent.
@@ -79,7 +79,7 @@ struct ResendRound {
         }
     }
 
-    /// A message with this many bytes of values was sent to the members of `set`.
+    /// Records that a message with this many bytes of values was sent to the members of `set`.
     mutating func spend(_ bytes: Int, on set: Electorate.Set) {
         for index in allowances.indices {
             let bit: Electorate.Set = 1 << Electorate.Set(index)

@@ -1,5 +1,5 @@
-/// The last response to a series of numbered requests. Links keep their order, so while responses keep coming, a
-/// request that follows the last answered one is queued, not lost. Resending it would only slow a slow link further.
+/// The last response to a series of numbered requests. Links preserve order, so while responses keep arriving, a
+/// request after the last acknowledged one is queued, not lost. Resending it would only slow a slow link further.
 struct ResponseProgress: Sendable {
     private var last: (number: UInt64, at: UInt64)?
 

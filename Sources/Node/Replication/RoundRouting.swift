@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Sends a busy partition's confirmation rounds to one follower, which saves the others a lookup per read.
+/// Sends a busy partition's confirmation rounds to one follower, which saves the other followers a lookup per read.
 ///
 /// The other followers get a round later if that follower is slow or does not confirm the claim. To the protocol this
 /// is a lost or delayed message, so no rule depends on it. Times are in milliseconds.
@@ -13,7 +13,7 @@ struct RoundRouting: Sendable {
         let sentAt: UInt64
     }
 
-    /// Followers that respond this soon after the fastest one are as good as it.
+    /// Followers that respond this soon after the fastest one also count as prompt.
     private static let tolerance: UInt64 = 2
     private static let timeout: UInt64 = 20
 

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// A leader's way to learn every key (rule 7) when the digests of the members that promised differ: first the recent
-/// changes are compared, then the members walk the buckets that differ in other keys.
+/// The process by which a leader learns every key (rule 7) if the digests in the promises differ. The recent changes
+/// are compared first, and then the members walk the buckets that differ in other keys.
 struct Sync: Sendable {
     /// The members that take part, this node included, as bits.
     let participants: Electorate.Set
@@ -9,19 +9,20 @@ struct Sync: Sendable {
     let buckets: UInt64
     /// The comparison of recent changes, which comes first.
     var comparison: RecentComparison?
-    /// The participants' versions of the listed keys, until they are compared; the last key first.
+    /// The participants' versions of the listed keys, until they are compared, in descending key order.
     var listed: [Listed] = []
     var isComparing = false
-    /// The buckets in which the participants differ in other keys than those.
+    /// The buckets in which the participants differ in keys other than the listed ones.
     var walking: UInt64
     var isWalking = false
-    /// The number of the question, so that an answer to an earlier one can't be taken for an answer to this.
+    /// The number of the current request, so that a response to an earlier one cannot be mistaken for a response to it.
     var round: UInt64
     var after: Key?
     var pages: [Int: WalkPage] = [:]
     /// The participants whose records are corrupt on the current page.
     var abstaining: Electorate.Set = 0
-    /// The last round for which this node's own page is waiting for the disk: it can't be lost, so it is given once.
+    /// The last round for which this node has queued its own page, which waits for the disk. That page cannot be lost,
+    /// so it is sent only once.
     var ownRound: UInt64 = 0
     var sentAt: UInt64
     var isWalked = false
@@ -36,13 +37,13 @@ struct Sync: Sendable {
         sentAt = now
     }
 
-    /// A key, and which participant holds which version of it.
+    /// A key and each participant's version of it.
     struct Listed: Sendable {
         let key: Key
         let held: [(Int, Version)]
     }
 
-    /// Drops the comparison: every key of these buckets has to be compared.
+    /// Drops the comparison of recent changes, and starts comparing every key in these buckets.
     mutating func beginWalk(_ buckets: UInt64, round: UInt64, now: UInt64) {
         comparison = nil
         walking = buckets
@@ -52,16 +53,16 @@ struct Sync: Sendable {
         sentAt = now
     }
 
-    /// Removes the pages and returns what they have in common: each key up to where all of them reach, with the version
-    /// that each participant holds; `nil` until every participant has sent a page or abstained, and the
-    /// pages are enough to contain every chosen record.
+    /// Removes the pages and returns each key in the range that all of them cover, with each participant's version.
+    /// Returns `nil` until every participant has sent a page or abstained, and the pages are enough to contain every
+    /// chosen record.
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
         listed: [Listed], horizon: Key?
     )? {
         let answered = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard answered | abstaining == participants, answered & leader != 0 else { return nil }
         for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
-            // The leader's page also stands for the members that were given the same records.
+            // The leader's page also represents the members that were given the same records.
             let alike = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
             let covered = alike.reduce(answered) { $0 | Electorate.bit(at: $1) }
             guard electorate.meetsEveryWrite(covered) else { return nil }

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The tombstones that a leader intends to purge, in the order in which they are due for another look.
+/// The tombstones that a leader intends to purge, in the order in which they are due to be checked.
 struct TombstoneQueue: Sendable {
     struct Candidate: Sendable {
         let key: Key

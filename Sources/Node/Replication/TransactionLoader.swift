@@ -12,7 +12,7 @@ struct TransactionLoader {
     private var readBytes = 0
     private var readValues = 0
 
-    /// - Parameter wall: milliseconds since 1970, by which values expire.
+    /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
     init(_ transaction: Transaction, wall: UInt64) {
         (self.transaction, self.wall) = (transaction, wall)
         for case .get(let key) in transaction.then { readKeys.insert(key) }

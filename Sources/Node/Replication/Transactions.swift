@@ -1,60 +1,64 @@
 import KVProtocols
 
-/// A leader's transactions (rule 12): what is under way, and what earlier leaders left.
+/// A leader's transactions (rule 12): those in progress, and those left by earlier leaders.
 struct Transactions: Sendable {
     /// A transaction whose writes are not all chosen.
     struct Open: Sendable {
         let entry: Register.Entry
-        /// The client's operation that waits for the register.
+        /// The client's operation, which waits for the transaction record to be chosen.
         var operation: UInt64?
-        /// The client's answer.
+        /// The response for the client.
         let outcome: Outcome
-        /// The numbers of its writes among the leader's proposals.
+        /// The sequence numbers of its writes among the leader's proposals.
         let writes: Range<UInt64>
-        /// A register that lists it has been sent.
+        /// Whether a transaction record that lists it has been sent.
         var isListed = false
         var isChosen = false
         var chosenWrites = 0
     }
 
-    /// What earlier leaders left in the register, until this one has decided about it.
+    /// The leader's progress in resolving the transaction record left by earlier leaders.
     enum Legacy: Sendable {
-        /// Too few members have shown their registers: these have. No key may be read or written.
+        /// Too few members have reported their transaction records; these are the reports so far. No key may be read or
+        /// written.
         case unread([Int: Register?])
-        /// Transactions may have been chosen. Their keys tell, as far as they are found.
+        /// The listed transactions may have been chosen. The records of their keys, which are being queried, decide
+        /// that.
         case undecided(Register)
-        /// Decided; this leader's own register is not chosen yet.
+        /// Resolved, but this leader's own transaction record is not chosen yet.
         case decided
         case settled
     }
 
-    /// The limits of a register: beyond them transactions wait. They are below `MachineSettings.maximumWaiting`, so
-    /// that other operations still have room. A single transaction is always let in.
+    /// The limits of a transaction record, beyond which transactions wait. They are below
+    /// `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single transaction is always
+    /// admitted.
     static let maximumKeys = 5_000
-    /// Each register repeats the unfinished transactions, and a full disk has little space for that.
+    /// Each transaction record repeats the unfinished transactions, and a full disk has little space for that.
     var maximumBytes = MachineSettings().transactionBytes
 
     var legacy = Legacy.unread([:])
-    /// While the legacy is undecided: the keys that a read quorum has yet to report, and the records of the others.
+    /// While `legacy` is undecided: the keys that a read quorum has yet to report. `found` has the records of the
+    /// reported keys.
     var missing: Set<Key> = []
     var found: [Key: Record] = [:]
-    /// In the order of their writes. A slice, because they mostly end in that order.
+    /// In the order of their writes. A slice, because they usually finish in that order.
     private(set) var open: ArraySlice<Open> = []
-    /// Counts keys that are only read, too, because the next leader has to query them all.
+    /// Includes keys that are only read, because the next leader has to query them all.
     private var keys = 0
     private(set) var bytes = 0
-    /// How many transactions that are not chosen, or not decided, name each key.
+    /// For each key, the number of unchosen or unresolved transactions that name it.
     private(set) var locks: [Key: Int] = [:]
-    /// The newest write of each key that nobody has heard of yet.
+    /// For each key, the newest write that has not been proposed to the members yet.
     var held: [Key: Record] = [:]
-    /// The newest register of this leader.
+    /// This leader's newest transaction record.
     var register: Register?
-    /// The newest register of this leader that is on a write quorum.
+    /// This leader's newest transaction record that is on a write quorum.
     var lastChosen: Register?
-    /// The register is in flight.
+    /// Whether a transaction record is in flight.
     var isInFlight = false
-    /// Members whose register is damaged, or lists what the others may not know. The next one that is written takes its
-    /// place.
+    /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. The
+    /// next transaction record replaces it.
     var outdated: Electorate.Set = 0
     /// When the last transaction ended.
     var restedAt: UInt64 = 0
@@ -63,7 +67,7 @@ struct Transactions: Sendable {
 
     var isUnread: Bool { if case .unread = legacy { true } else { false } }
 
-    /// This leader knows which transactions of earlier leaders were chosen.
+    /// Whether this leader has resolved the transactions of earlier leaders.
     var isDecided: Bool {
         switch legacy {
         case .unread, .undecided: false
@@ -73,8 +77,8 @@ struct Transactions: Sendable {
 
     var isSettled: Bool { if case .settled = legacy { true } else { false } }
 
-    /// The keys of every transaction that a later leader may find in a register. Their tombstones must stay, because a
-    /// missing key would make a chosen transaction look as if it had never been chosen. O(keys).
+    /// The keys of every transaction that a later leader may find in a transaction record. Their tombstones must be
+    /// kept, because a missing key would make a chosen transaction look as if it had never been chosen. O(keys).
     var namedKeys: Set<Key> {
         var named: Set<Key> = []
         for entries in [open.map(\.entry), register?.entries ?? [], lastChosen?.entries ?? []] {
@@ -118,7 +122,8 @@ struct Transactions: Sendable {
         open[index].operation = nil
     }
 
-    /// Returns those of the operations that waited for the register; nobody answers them from now on.
+    /// Detaches these operations from their transactions, and returns those that were waiting for the transaction
+    /// record. They get no further response.
     mutating func abandon(_ operations: Set<UInt64>) -> [UInt64] {
         var abandoned: [UInt64] = []
         for index in open.indices {
@@ -135,7 +140,7 @@ struct Transactions: Sendable {
         for key in keys { locks[key, default: 0] += 1 }
     }
 
-    /// Returns the keys that nobody locks any more.
+    /// Returns the keys that are no longer locked.
     mutating func unlock(_ keys: some Sequence<Key>) -> [Key] {
         keys.filter { key in
             let left = (locks[key] ?? 1) - 1

@@ -34,7 +34,7 @@ struct VersionClaims: Sendable {
         var version: Version?
         /// The confirmation round that carries the claim; 0 once this node has written the key itself.
         var round: UInt64
-        /// The last round in which an operation asked for the key.
+        /// The last round in which an operation needed the key.
         var wantedIn: UInt64
         var isForWrite: Bool
     }
@@ -118,7 +118,7 @@ struct VersionClaims: Sendable {
         !entries.isEmpty && entries[key].map { $0.isForWrite && $0.round > closedRound } ?? false
     }
 
-    /// Forgets the keys that no operation has asked for since `round`.
+    /// Forgets the keys that no operation has needed since `round`.
     mutating func forget(before round: UInt64) {
         // About as many keys will be claimed again before the next call.
         var kept = [Key: Entry](minimumCapacity: min(entries.count, 128))

@@ -14,10 +14,10 @@ struct Waiting: Sendable {
     var claimedKeys: Int = 0
 }
 
-/// The client operations that a leader has neither answered nor proposed.
+/// The client operations that a leader has neither responded to nor proposed.
 ///
-/// Between steps, each of them is in exactly one queue. A caller that takes an operation must answer it, propose it or
-/// queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
+/// Between steps, each of them is in exactly one queue. A caller that takes an operation must respond to it, propose it
+/// or queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
 struct WaitingOperations: Sendable {
     private var parked: [Key: [Waiting]] = [:]
     private var parkedCount = 0

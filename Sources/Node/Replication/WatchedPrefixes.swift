@@ -1,12 +1,12 @@
 import KVProtocols
 
 /// Extends a `ChangeLog` into the past for the prefixes that are being watched, so that a burst of writes to other keys
-/// does not make their watchers lose anything.
+/// does not make their watchers miss changes.
 struct WatchedPrefixes: Sendable {
-    /// Each dropped change is compared with all of them. Watchers of further prefixes have only the log.
+    /// Each dropped change is compared with every prefix. Watchers of further prefixes have only the log.
     static let maximumPrefixes = 256
     static let maximumEntries = 256
-    /// The limit of bytes in keys and values.
+    /// The limit for the total size of keys and values.
     static let maximumBytes = 64 << 10
 
     /// `entries` has every dropped change of a prefix after its `floor`.
@@ -17,9 +17,9 @@ struct WatchedPrefixes: Sendable {
     /// The newest change that the log has dropped. It may recover older ones, and drop them again.
     private var newest = Version.zero
 
-    /// - Parameter floor: that of the log.
+    /// - Parameter floor: the log's floor.
     mutating func watch(_ prefix: [UInt8], floor: Version, now: UInt64) {
-        // A watcher of all keys would only take the space of the others.
+        // A watcher of all keys would only displace the changes that other watchers need.
         guard !prefix.isEmpty else { return }
         if let index = prefixes.index(forKey: prefix) {
             prefixes.values[index].askedAt = now
@@ -34,7 +34,7 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// Takes the oldest change of the log.
+    /// Receives the oldest change of the log when the log drops it.
     mutating func keep(_ change: ChosenChange) {
         guard change.record.version > newest else { return }
         newest = change.record.version

@@ -1,11 +1,11 @@
 public import KVProtocols
 import Synchronization
 
-/// Disk space that a data folder reserves for the time when the disk is full, so that a node can still start and store
-/// deletes, which free space. It consists of files without useful content in `.kv/ballast`. They are removed when
-/// needed, a few at a time, and created again when the disk has twice as much free.
+/// Disk space that a data directory reserves, so that on a full disk a node can still start and store deletes, which
+/// free space. It consists of filler files in `.kv/ballast`. They are removed when needed, a few at a time, and
+/// recreated when the disk has twice their size free.
 ///
-/// The size is 8 MiB in 32 files, since inodes run out as well; on disks below 128 MiB it is a sixteenth of the disk,
+/// The size is 8 MiB, in 32 files because inodes can run out too. On disks below 128 MiB it is a sixteenth of the disk,
 /// but at least 1 MiB.
 ///
 /// May be used from any thread.
@@ -43,8 +43,8 @@ public final class Ballast: Sendable {
         path = "\(folder)/.kv/ballast"
     }
 
-    /// Whether some of the reserve was needed and the disk does not have enough space again yet, also across restarts.
-    /// Meanwhile writes that only add data should be refused.
+    /// Whether part of the reserve has been used and the disk does not yet have enough space again. This persists
+    /// across restarts. While it is set, writes that only add data should be rejected.
     public var isShort: Bool { short.load(ordering: .relaxed) }
 
     /// Whether half of the reserve was used up, so that the rest is for deletes.
@@ -58,8 +58,8 @@ public final class Ballast: Sendable {
 
     /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
     ///
-    /// Accepted writes cannot be taken back. If the disk filled up under a long queue of them, they would use all of
-    /// the ballast, and leave nothing for deletes and elections. So the queue shrinks with the free space.
+    /// Accepted writes cannot be withdrawn. If the disk filled up under a long queue of them, they would use all of the
+    /// ballast, and leave nothing for deletes and elections. The limit therefore shrinks with the free space.
     var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
 
     /// The same for the number of records, if each needs an inode.
@@ -83,8 +83,8 @@ public final class Ballast: Sendable {
     }
 
     /// Frees some of the reserved space.
-    /// - Parameter keepsHalf: set for writes that only take space: the other half is left to deletes.
-    /// - Returns: whether there was any, so that a retry makes sense.
+    /// - Parameter keepsHalf: set for writes that only consume space, so that the other half is left for deletes.
+    /// - Returns: whether any space was freed, so that a retry may succeed.
     func give(keepingHalf keepsHalf: Bool = false) -> Bool {
         hand.locked { _ in
             do throws(StorageError) {
@@ -93,7 +93,7 @@ public final class Ballast: Sendable {
                 let wanted = pieceCount(of: try disk.room(in: folder))
                 let half = wanted / 2
                 let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
-                // Also if nothing is left to give: a node that drops values must report a full disk.
+                // Set even if nothing is left to free, because a node that drops values must report a full disk.
                 short.store(true, ordering: .relaxed)
                 if pieces.count - given.count <= half { halved.store(true, ordering: .relaxed) }
                 guard !given.isEmpty else { return false }
@@ -123,22 +123,22 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// Creates the missing files, if the disk has room for them and as much again. Writes up to 8 MiB.
-    /// - Parameter reusable: free bytes inside the engine's files. Twice the size of the reserve ends the shortage as
-    ///   well, because an engine whose files never shrink returns nothing to the disk.
+    /// Creates the missing files if the disk has twice the ballast's size free. Writes up to 8 MiB.
+    /// - Parameter reusable: the free bytes inside the backend's files. Twice the size of the reserve also ends the
+    ///   shortage, because a backend whose files never shrink returns no space to the disk.
     public func fill(reusable: UInt64 = 0) {
         hand.locked { _ in
             do throws(StorageError) {
                 let room = try disk.room(in: folder)
                 let wanted = pieceCount(of: room)
-                // The engine's reusable space is enough, even if the files can't be created.
+                // The backend's reusable space is enough, even if the files cannot be created.
                 if reusable >= UInt64(2 * wanted * pieceBytes) { endShortage() }
                 guard try makePieces(wanted, room) else { return }
                 missingPieces.store(0, ordering: .relaxed)
                 presentPieces.store(wanted, ordering: .relaxed)
                 endShortage()
             } catch {
-                // The disk has less room than it reported, for instance because of a quota. The next call tries again.
+                // The disk has less space than it reported, for instance because of a quota. The next call tries again.
             }
         }
     }
@@ -148,8 +148,8 @@ public final class Ballast: Sendable {
         halved.store(false, ordering: .relaxed)
     }
 
-    /// To be called when the folder is opened: a reserve that an earlier process used up and could not restore is still
-    /// missing.
+    /// Must be called when the data directory is opened, to detect a reserve that an earlier process used and could not
+    /// restore.
     func resume() {
         do throws(StorageError) {
             guard try disk.names(in: folder).contains("ballast") else { return }
@@ -166,7 +166,7 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// The folder that contains the ballast.
+    /// The directory that contains the ballast.
     private var folder: String { String(path.dropLast("/ballast".count)) }
 
     private func pieceCount(of room: DiskRoom) -> Int { Reserves.ballastFiles(volume: room.total, unit: pieceBytes) }
@@ -183,7 +183,7 @@ public final class Ballast: Sendable {
             return false
         }
         _ = try disk.makeFolder(path)
-        // Creates as much again for a moment, because the disk's figures don't include quotas.
+        // Briefly creates a second set of files, because the reported free space does not account for quotas.
         let files = missing + wanted.map { "\($0)-again" }
         var made = 0
         do throws(StorageError) {
@@ -202,7 +202,7 @@ public final class Ballast: Sendable {
     }
 
     /// Writes noise, because some file systems reserve nothing for a file that was never written, and some compress
-    /// regular content. Nothing is synced: after a crash missing files are created again.
+    /// regular content. Nothing is synced, because missing files are recreated after a crash.
     private func write(_ names: [String]) throws(StorageError) {
         let noise = noise()
         for name in names {
@@ -216,7 +216,7 @@ public final class Ballast: Sendable {
         do throws(StorageError) {
             return try disk.names(in: path).filter { $0.hasPrefix("piece-") }
         } catch {
-            // Folders of older programs have none.
+            // Data directories from older releases have no ballast.
             guard error.cause == "ENOENT" else { throw error }
             return []
         }

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Reads little-endian numbers and byte runs from untrusted data of a disk: every step may return `nil`, and none
+/// Reads little-endian numbers and byte sequences from untrusted data on disk. Every method may return `nil`, and none
 /// traps.
 struct ByteReader {
     private let bytes: UnsafeRawBufferPointer
@@ -27,7 +27,7 @@ struct ByteReader {
     }
 }
 
-/// Writes little-endian numbers one after the other.
+/// Writes a sequence of little-endian numbers.
 struct ByteWriter {
     private(set) var bytes: [UInt8] = []
 

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The copying and comparing of one conversion, between two open engines.
+/// Copies and verifies the data of one conversion between two open backends.
 struct ConversionCopy {
     private let old: any StorageBackend
     private let new: any StorageBackend
@@ -12,10 +12,10 @@ struct ConversionCopy {
     private let total: UInt64
     private(set) var summary = StorageConversion.Summary(records: 0, bytes: 0, wasResumed: false)
 
-    /// The digest per partition of the records read from the old engine while copying; `nil` for partitions copied by
-    /// an earlier call.
+    /// For each partition, the digest of the records read from the old backend while copying; `nil` for partitions
+    /// copied by an earlier call.
     private var digests: [PartitionDigest?]
-    /// The data written to the new engine besides the records, to be read back.
+    /// The metadata written to the new backend, which is read back for verification.
     private var written: [StorageOperation] = []
 
     init(
@@ -33,8 +33,8 @@ struct ConversionCopy {
         digests = [PartitionDigest?](repeating: nil, count: partitions)
     }
 
-    /// Copies every record that is not there yet. Each batch ends with a progress note. After a crash the note never
-    /// claims more than was copied, because it is applied after its records where batches aren't atomic.
+    /// Copies every record that has not been copied yet. Each batch ends with a progress note. After a crash the note
+    /// never claims more than was copied, because it is applied after its records if batches are not atomic.
     mutating func records() throws(StorageError) {
         var (partition, after) = try noted()
         summary.wasResumed = partition > 0 || after != nil
@@ -60,7 +60,7 @@ struct ConversionCopy {
         try apply([], reaching: (partitions, nil))
     }
 
-    /// Copies the metadata of the node and the storage; the checkpoint comes last.
+    /// Copies the metadata of the node and the storage. The checkpoint is written last.
     mutating func metadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
         for partition in 0..<partitions {
             let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
@@ -87,7 +87,8 @@ struct ConversionCopy {
         return try state + EngineRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
-    /// The stored digest, or that of the records if none is readable; `nil`: none, and no records.
+    /// The stored digest, or the digest of the records if the stored one is unreadable. `nil` if there is neither a
+    /// stored digest nor a record.
     ///
     /// A digest that differs from the records is kept. It is the evidence by which the node quarantines the replica.
     private mutating func digestBytes(of partition: Int, _ scope: MetadataScope) throws(StorageError) -> [UInt8]? {
@@ -100,7 +101,7 @@ struct ConversionCopy {
         return stored == nil ? DigestCodec.encode(wanted) : bytes
     }
 
-    /// The digest of the records in the old engine.
+    /// The digest of the records in the old backend.
     private mutating func wantedDigest(of partition: Int) throws(StorageError) -> PartitionDigest {
         if let digest = digests[partition] { return digest }
         let digest = try digest(of: old, partition) { _ in }
@@ -108,8 +109,8 @@ struct ConversionCopy {
         return digest
     }
 
-    /// Reads everything that the new engine has: verifies each record and compares keys and versions partition by
-    /// partition with the old engine's, and metadata with what was written.
+    /// Reads back all data in the new backend. Verifies each record, compares each partition's keys and versions with
+    /// the old backend's, and compares the metadata with `written`.
     mutating func compare() throws(StorageError) {
         var compared: UInt64 = 0
         for partition in 0..<partitions {

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// The source, the target and the state of a conversion. The note stays in the new folder until its data is complete
+/// The source, the target and the state of a conversion. The note stays in the new directory until its data is complete
 /// and in use, so that no other conversion is resumed there.
 struct ConversionNote: Equatable {
     /// The identity of the data, which survives the conversion.
     var identity: UInt64
-    /// The journal position up to which the data counts; a node that has continued with the old data has a higher one.
+    /// The journal position that the data includes. A node that has continued with the old data has a higher one.
     var position: UInt64
     var sourceType: String
     var targetType: String

@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// Records in a data directory that its backend is unusable, because the startup checks may not find the same fault.
-/// The files are in `.kv`, and move with the data when it is set aside.
+/// The files are in `.kv`, and are moved aside with the data.
 package struct CorruptionMarker: Sendable {
     private static let reasonName = "corrupt"
     private static let crashesName = "crashes"
@@ -31,7 +31,7 @@ package struct CorruptionMarker: Sendable {
         if try crashes() > 0 { try disk.remove(crashesPath) }
     }
 
-    /// The subdirectories that were set aside because of corruption.
+    /// The subdirectories that hold data moved aside because of corruption.
     package func quarantinedDirectories() throws(StorageError) -> [String] {
         var found: [String] = []
         for name in try disk.names(in: directory) where name.hasPrefix(DataFolder.oldPrefix) {

@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Two folders during a conversion from one to the other, and the marks in them afterwards.
+/// The marker files of the source and target directories, during and after a conversion.
 ///
-/// `.kv` of the new folder contains `converting` until everything is there and verified; without a marker the folder
-/// can't be opened. From then on `.kv` of the old folder contains `converted`: both have one identity, and only one may
-/// continue.
+/// The target's `.kv` contains `converting` until all data is copied and verified. Until then, the target has no
+/// backend marker and cannot be opened. Afterwards, the source's `.kv` contains `converted`, because both directories
+/// have the same identity and only one may continue.
 extension DataFolder {
     static let convertingName = "converting"
     static let convertedName = "converted"
@@ -17,13 +17,13 @@ extension DataFolder {
             path: path)
     }
 
-    /// The folder that the data has moved to; `nil` while it is here, and for a missing folder.
+    /// The directory to which the data was converted; `nil` if the data is still here, or this directory is missing.
     static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
         guard try notes(in: path, disk).contains(convertedName) else { return nil }
         return try readText("\(path)/.kv/\(convertedName)", disk)
     }
 
-    /// The names in the `.kv` of a folder; none when either is missing.
+    /// The names in a directory's `.kv`; empty if either is missing.
     private static func notes(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
         do {
             guard try disk.names(in: path).contains(".kv") else { return [] }
@@ -33,7 +33,8 @@ extension DataFolder {
         }
     }
 
-    /// Refuses a folder that is the target of an unfinished conversion: a node that began here would be in its way.
+    /// Rejects a directory that is the target of an unfinished conversion, because a node that started here would
+    /// obstruct the conversion.
     static func refuseConverting(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let notes = try disk.names(in: "\(path)/.kv")
         guard notes.contains(convertingName), !notes.contains(markerName) else { return }
@@ -46,9 +47,9 @@ extension DataFolder {
             path: path)
     }
 
-    /// Creates the target folder of a conversion, or resumes one in which the same conversion was interrupted.
-    /// - Parameter note: the data and its state; a conversion of anything else is not resumed.
-    /// - Returns: the folder's lock, and whether an interrupted conversion was resumed.
+    /// Creates the target directory of a conversion, or resumes in one in which the same conversion was interrupted.
+    /// - Parameter note: identifies the data and its state. A conversion of anything else is not resumed.
+    /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
     static func beginConversion(
         into path: String, note: ConversionNote, _ disk: any StorageDisk
     ) throws(StorageError) -> (lock: any StorageLock, isResumed: Bool) {
@@ -101,15 +102,15 @@ extension DataFolder {
         return (lock, isResumed)
     }
 
-    /// Abandons a conversion that has written nothing yet, unless an engine has begun in the folder: then only that
-    /// conversion can go on there. The folder's lock is held.
+    /// Abandons a conversion that has written nothing yet. If a backend has already created files in the directory,
+    /// this does nothing, and only that conversion can continue there. The caller holds the directory's lock.
     static func abandonConversion(into path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try !disk.names(in: path).contains(where: isContent) else { return }
         try disk.remove("\(path)/.kv/\(convertingName)")
         try disk.syncFolder("\(path)/.kv")
     }
 
-    /// The complete note of a conversion into the folder; `nil` when there is none.
+    /// The complete note of a conversion into the directory; `nil` if there is none.
     static func conversionNote(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionNote? {
         let hidden = "\(path)/.kv"
         guard try notes(in: path, disk).contains(convertingName) else { return nil }
@@ -120,7 +121,7 @@ extension DataFolder {
         return note
     }
 
-    /// Copies the journal. After a clean stop it holds nothing but the position from which the next entries count.
+    /// Copies the journal. After a clean stop, it holds only the position from which the next entries are numbered.
     static func copyJournal(from source: String, to target: String, _ disk: any StorageDisk) throws(StorageError) {
         let (from, to) = ("\(source)/.kv/journal", "\(target)/.kv/journal")
         for name in try disk.names(in: to) { try disk.remove("\(to)/\(name)") }
@@ -151,12 +152,13 @@ extension DataFolder {
         }
     }
 
-    /// Switches from the old folder to the new one: first the old one can no longer be opened, then the new one can be.
-    /// After an interruption in between, another call finishes it. The new folder's lock is held.
+    /// Switches from the old directory to the new one. The old one is made unopenable before the new one can be opened.
+    /// After an interruption between these steps, another call finishes the switch. The caller holds the new
+    /// directory's lock.
     static func finishConversion(
         from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
     ) throws(StorageError) {
-        // What an earlier call wrote may not be durable yet.
+        // Files written by an earlier call may not be durable yet.
         if try successor(of: source, disk) == nil {
             try writeText(target, "\(source)/.kv", convertedName, disk)
         } else {

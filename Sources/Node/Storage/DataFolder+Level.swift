@@ -1,9 +1,10 @@
 public import KVProtocols
 
-/// The marker of a data folder, `.kv/backend`: the identity of its data, and what a program must know to read it.
+/// The marker of a data directory, `.kv/backend`: the identity of its data, and the information that a binary needs to
+/// read it.
 ///
-/// Its first line names the level (`ClusterLevel`), or format 1 for level 5. A program that doesn't know the level
-/// refuses the folder: otherwise it would take newer records for damaged ones, and repair them.
+/// Its first line names the level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the level
+/// rejects the directory. Otherwise it would mistake newer records for corrupt ones, and repair them.
 struct FolderMark: Hashable {
     var type: String
     var identity: UInt64
@@ -20,7 +21,7 @@ struct FolderMark: Hashable {
         return "\(FolderMark.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
     }
 
-    /// - Throws: `.damaged` when the text is no marker, `.foreign` when it belongs to a newer program.
+    /// - Throws: `.damaged` if the text is not a marker, `.foreign` if a newer release wrote it.
     init(_ text: String, path: String) throws(StorageError) {
         let lines = text.split(separator: "\n")
         guard lines.count == 3, lines[0].hasPrefix(FolderMark.prefix), lines[1].hasPrefix("backend "),
@@ -56,12 +57,12 @@ extension DataFolder {
 }
 
 extension NodeStorage {
-    /// The highest level that may be written into the folder. `raise(to:)` raises it.
+    /// The highest level whose formats may be written to the data directory. `raise(to:)` raises it.
     public var level: Int { raisedLevel ?? folder.level }
 
-    /// Allows formats of a higher level in the folder, which older programs refuse from then on. Durable on return; has
-    /// no effect when the folder has the level. Waits for the disk.
-    /// - Throws: `.full`, `.readOnly`, `.io`: then nothing of that level may be stored.
+    /// Allows the formats of a higher level in the data directory, which older binaries reject from then on. Durable on
+    /// return, and blocks on the disk. Has no effect if the directory already has the level.
+    /// - Throws: `.full`, `.readOnly`, `.io`. Nothing of that level may then be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
         try folder.ballast.relieving { () throws(StorageError) in

@@ -1,18 +1,19 @@
 import Glibc
 import KVProtocols
 
-/// The real path of a folder. People keep data behind links (`/var/lib/kv` on another disk). Links
-/// above the folder, and one in place of it, are resolved once, here. Inside a data folder no link is followed.
+/// Resolves the real path of a data directory. Operators often keep data behind symbolic links (`/var/lib/kv` on
+/// another disk). Links in the directory's path, including its last component, are resolved once, here. No link inside
+/// a data directory is followed.
 extension DataFolder {
-    /// The absolute path of a folder without links, whether or not the folder exists yet. A relative path is relative
-    /// to the working directory. Parts that can't be resolved stay as they are; opening the path then reports the
-    /// reason.
+    /// The absolute path of a directory without symbolic links, whether or not the directory exists yet. A relative
+    /// path is relative to the working directory. Components that cannot be resolved are kept; opening the path then
+    /// reports the reason.
     public static func place(of path: String) -> String {
         if let found = realPath(path) { return found }
         var above = path[...]
         while above.count > 1, above.hasSuffix("/") { above.removeLast() }
         let name = above.split(separator: "/").last.map(String.init) ?? ""
-        // A link with a missing target stays: creating a folder there would hide that a disk is not mounted.
+        // A dangling link is kept, because creating a directory there would hide that a disk is not mounted.
         guard !above.isEmpty, above != "/", ![".", "..", ""].contains(name), !isThere(String(above)) else {
             return path
         }

@@ -1,31 +1,30 @@
 public import KVProtocols
 
-/// Sets aside the content of a folder when its node begins anew, with another backend or as a new member. Nothing is
-/// deleted.
+/// Moves a data directory's content aside when its node starts from scratch, with another backend or as a new member.
+/// Nothing is deleted.
 extension DataFolder {
-    /// A file in `.kv` that exists while a folder's content is being set aside, and holds the name of the target
-    /// folder.
+    /// A file in `.kv` that exists while the content is being moved aside. It holds the name of the target directory.
     static let asideName = "set-aside"
     /// A file in `.kv` with the names of the `ForeignEntries` that stay in the directory, separated by slashes.
     private static let keptName = "kept"
     static let oldPrefix = ".kv-old-"
     private static let maximumOldFolders = 1_000
 
-    /// The type of the backend whose data the folder holds; `nil` for an empty or missing folder.
-    /// - Throws: `.damaged` and `.foreign` when its marker is invalid, `.io`.
+    /// The type of the backend whose data the directory holds; `nil` for an empty or missing directory.
+    /// - Throws: `.damaged` or `.foreign` if its marker is invalid, `.io`.
     public static func occupant(of path: String) throws(StorageError) -> String? {
         try occupant(of: place(of: path), SystemDisk())
     }
 
-    /// Moves the whole content of the folder, its journal and identity included, into a subfolder `.kv-old-TYPE`, so
-    /// that a node can begin there with nothing. The subfolder is a complete data folder: a node opens it under the old
-    /// type. Mount points and other nodes' directories stay.
+    /// Moves the directory's whole content, including its journal and identity, into a subdirectory `.kv-old-TYPE`, so
+    /// that a node can start there empty. The subdirectory is a complete data directory, which a node can open with the
+    /// old backend type. Mount points and other nodes' directories are not moved.
     ///
-    /// A crash leaves the folder unchanged or half moved. Then the next `setAside` or `DataFolder(path:backendType:)`
-    /// moves the rest, and `isBeingSetAside` returns `true` until that is done. Costs one rename for each entry at the
-    /// top of the folder. Durable on return.
+    /// A crash leaves the directory unchanged or partly moved. The next `setAside` or `DataFolder(path:backendType:)`
+    /// then moves the rest, and `isBeingSetAside` returns `true` until that is done. Costs one rename for each
+    /// top-level entry. Durable on return.
     /// - Returns: the path to which everything was moved.
-    /// - Throws: `.inUse` when a process has the folder open, `.foreign` when it holds no data or was converted,
+    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if it holds no data or was converted,
     ///   `.readOnly`, `.full`, `.io`.
     @discardableResult
     public static func setAside(_ path: String) throws(StorageError) -> String {
@@ -37,9 +36,9 @@ extension DataFolder {
         try setAside(place(of: path), files: files, SystemDisk())
     }
 
-    /// Locks a folder with data before `setAside`, and reports early what that would refuse. Release the lock before
-    /// `setAside`, which checks again.
-    /// - Throws: `.inUse` when a process has the folder open, `.foreign` when it was converted, `.readOnly`, `.io`.
+    /// Locks a directory with data before `setAside`, and reports early if `setAside` would reject it. Release the lock
+    /// before calling `setAside`, which checks again.
+    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if it was converted, `.readOnly`, `.io`.
     public static func claim(_ path: String) throws(StorageError) -> FolderClaim {
         let (path, disk) = (place(of: path), SystemDisk())
         let lock = try disk.lock("\(path)/.kv/lock")
@@ -52,13 +51,13 @@ extension DataFolder {
         return FolderClaim(lock)
     }
 
-    /// Whether a `setAside` of the folder was begun and interrupted. `false` for a missing folder.
+    /// Whether a `setAside` of the directory was started and interrupted. `false` for a missing directory.
     ///
-    /// Part of the data may have been moved, so no node can continue with it, not even under the old type: the next
-    /// `DataFolder(path:backendType:)` moves the rest whatever its type, and begins with nothing. A caller that may do
-    /// so only if other nodes have the data must check this first, even when `occupant` is the configured type or
-    /// `nil`. The folder's lock is not taken.
-    /// - Throws: `.readOnly`, `.io` when the folder can't be listed, and the answer is unknown.
+    /// Part of the data may have been moved, so no node can continue with it, even with the old backend type. The next
+    /// `DataFolder(path:backendType:)` moves the rest regardless of its type, and starts empty. A caller that may start
+    /// empty only if other nodes have the data must check this first, even if `occupant` is the configured type or
+    /// `nil`. Does not take the directory's lock.
+    /// - Throws: `.readOnly` or `.io` if the directory cannot be listed, so that the result is unknown.
     public static func isBeingSetAside(_ path: String) throws(StorageError) -> Bool {
         try isBeingSetAside(place(of: path), SystemDisk())
     }
@@ -79,13 +78,13 @@ extension DataFolder {
                 return nil
             }
         } catch  where error.code == .io {
-            // The folder is missing or unusable. If it can't be created either, opening it reports the reason.
+            // The directory is missing or unusable. If it cannot be created either, opening it reports the reason.
             return nil
         }
         return try marker("\(hidden)/\(markerName)", disk).type
     }
 
-    /// Refuses a folder whose data is half moved, for callers that read it.
+    /// Rejects a directory whose data is partly moved aside, for callers that read it.
     static func refuseHalfSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try isBeingSetAside(path, disk) else { return }
         let old = try asidePath(path, disk)
@@ -103,8 +102,8 @@ extension DataFolder {
         let hidden = "\(path)/.kv"
         let lock = try disk.lock("\(hidden)/lock")
         defer { lock.release() }
-        // The data of a converted folder continues elsewhere. Set aside, it could be opened again: one member would
-        // then have two different memories.
+        // The data of a converted directory is in use elsewhere. If it were moved aside, it could be opened again, and
+        // one member would have two different histories.
         try refuseConverted(path, disk)
         if try !disk.names(in: hidden).contains(asideName) {
             guard let type = try occupant(of: path, disk) else {
@@ -128,7 +127,7 @@ extension DataFolder {
         return Set(text.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) })
     }
 
-    /// The target folder that the note names.
+    /// The target directory that the note names.
     private static func asidePath(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
         let note = "\(path)/.kv/\(asideName)"
         let name = try readText(note, disk)
@@ -138,17 +137,17 @@ extension DataFolder {
         return "\(path)/\(name)"
     }
 
-    /// Moves the remaining entries, if there are any. The folder's lock is held.
+    /// Moves any remaining entries. The caller holds the directory's lock.
     static func finishSettingAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let hidden = "\(path)/.kv"
         guard try disk.names(in: hidden).contains(asideName) else { return }
         let old = try asidePath(path, disk)
         if try disk.names(in: hidden).contains(convertingName) {
-            // The conversion that created this data is complete except for its note. With the note still there, another
-            // call would give the data's identity to whatever begins here next.
+            // The conversion that created this data is complete, except for removing its note. If the note stayed,
+            // repeating the conversion would give the data's identity to the next node that starts here.
             try disk.remove("\(hidden)/\(convertingName)")
         }
-        // The note may not be durable yet if its writer ended early, and nothing may move before it is.
+        // The note may not be durable yet if its writer crashed, and nothing may be moved before it is.
         try disk.syncFolder(hidden)
         try makeDurable(old, disk)
         try makeDurable("\(old)/.kv", disk)
@@ -167,8 +166,8 @@ extension DataFolder {
         try disk.syncFolder(hidden)
     }
 
-    /// The subfolders with data that was set aside, in order. If `known` is given, those of its folders that still
-    /// exist; otherwise the whole folder is listed. Empty when the disk can't be read.
+    /// The subdirectories with data that was moved aside, in order. If `known` is given, returns those of its
+    /// directories that still exist; otherwise the whole data directory is listed. Empty if the disk cannot be read.
     public func keptAside(of known: [String]? = nil) -> [String] {
         if let known { return known.filter(isThere) }
         do throws(StorageError) {
@@ -183,7 +182,7 @@ extension DataFolder {
         do throws(StorageError) { return try disk.permissions(ofFolder: folder) != nil } catch { return false }
     }
 
-    /// Whether an entry of a data folder belongs to its backend.
+    /// Whether an entry of a data directory belongs to its backend.
     static func isContent(_ name: String) -> Bool {
         name != ".kv" && name != "lost+found" && !name.hasPrefix(oldPrefix)
     }
@@ -192,7 +191,7 @@ extension DataFolder {
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
         let names = try disk.names(in: path)
-        // A type is a word of `a-z0-9_`; that of every plugin is `plugin`.
+        // A type consists of `a-z0-9_`. Every plugin has the type `plugin`.
         let first = oldPrefix + type
         for number in 1...maximumOldFolders {
             let name = number == 1 ? first : "\(first)-\(number)"
@@ -205,7 +204,8 @@ extension DataFolder {
     }
 }
 
-/// The lock of a folder in which nothing is opened. It lasts until it is released, or the last reference to it is gone.
+/// The lock on a data directory that has not been opened. It is held until it is released, or its last reference is
+/// gone.
 public final class FolderClaim: Sendable {
     private let lock: any StorageLock
 
@@ -213,6 +213,6 @@ public final class FolderClaim: Sendable {
 
     deinit { release() }
 
-    /// Lets other processes, and this one, open the folder. Repeating it is harmless.
+    /// Lets other processes, and this one, open the directory. Repeating the call is harmless.
     public func release() { lock.release() }
 }

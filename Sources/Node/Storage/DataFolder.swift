@@ -1,23 +1,24 @@
 public import KVProtocols
 import Synchronization
 
-/// A node's folder on a disk: opened by one process at a time, readable only by its owner, and marked with the type of
-/// its backend.
+/// A node's data directory. It is opened by one process at a time, readable only by its owner, and marked with the type
+/// of its backend.
 ///
-/// Layout: the backend's files directly inside, the node's own in `.kv`: `lock` (held with `flock`, contains the
-/// process id), `backend` (the marker), `journal` and `ballast`. Folders `.kv-old-...` hold data that was set aside.
+/// The backend's files are directly inside it. The node's own files are in `.kv`: `lock` (held with `flock`, contains
+/// the process ID), `backend` (the marker), `journal` and `ballast`. Directories named `.kv-old-...` hold data that was
+/// moved aside.
 public final class DataFolder: Sendable {
     static let markerName = "backend"
 
-    /// The folder's path: absolute and without links when it was opened by `init(path:backendType:)`.
+    /// The directory's path. It is absolute and has no symbolic links if it was opened by `init(path:backendType:)`.
     public let path: String
-    /// The type of the backend that lives here, as of the opening.
+    /// The type of the directory's backend when it was opened.
     public let backendType: String
-    /// A random number from the creation of the folder.
+    /// A random number chosen when the directory was created.
     public let identity: UInt64
-    /// The level that a program needs to read the content, as of the opening.
+    /// The level that a binary needed to read the content when the directory was opened.
     public let level: Int
-    /// Whether this opening created it: there was no data.
+    /// Whether the directory had no data and was initialized when it was opened.
     public let isNew: Bool
     /// Space reserved for a full disk.
     public let ballast: Ballast
@@ -27,20 +28,22 @@ public final class DataFolder: Sendable {
     /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
     private let markWriting = Mutex(())
 
-    /// Opens the folder, or creates it (mode 0700, with missing parents). The folder may be a link, or lie behind one.
+    /// Opens the directory, or creates it (mode 0700, with missing parents). Its path may be or contain a symbolic
+    /// link.
     ///
-    /// Completes an interrupted `setAside`, whatever type the data had, and is then empty: see `isBeingSetAside`.
-    /// - Throws: `.invalid` when other users may enter the folder, `.inUse` when a process has it open, `.foreign` when
-    ///   it holds another backend's or unknown files, was converted, or is the target of a conversion, `.damaged` when
-    ///   its marker is missing or unreadable, `.full`, `.readOnly`, `.io`.
+    /// Completes an interrupted `setAside`, regardless of the data's backend type. The directory is then empty; see
+    /// `isBeingSetAside`.
+    /// - Throws: `.invalid` if other users can access the directory; `.inUse` if a process has it open; `.foreign` if
+    ///   it holds another backend's or unknown files, was converted, or is the target of a conversion; `.damaged` if
+    ///   its marker is missing or unreadable; `.full`, `.readOnly`, `.io`.
     public convenience init(path: String, backendType: String) throws(StorageError) {
         try self.init(
             path: DataFolder.place(of: path), backendType: backendType, disk: SystemDisk(),
             newIdentity: UInt64.random(in: 1...UInt64.max))
     }
 
-    /// - Parameter newIdentity: the identity for a folder without data; `nil` opens only a folder that a node has used,
-    ///   and neither begins nor completes anything in it.
+    /// - Parameter newIdentity: the identity for a directory without data. `nil` opens only a directory that a node has
+    ///   used, and neither starts nor completes anything in it.
     init(
         path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
         reserveUnit: Int = Reserves.standardUnit
@@ -52,7 +55,7 @@ public final class DataFolder: Sendable {
         try DataFolder.makeDurable(path, disk)
         try DataFolder.checkPermissions(path, disk)
         let hidden = "\(path)/.kv"
-        // This check comes before any write, so that a folder with other files stays unchanged.
+        // This check precedes any write, so that a directory with other files stays unchanged.
         try DataFolder.requireOwn(path, disk)
         try DataFolder.makeDurable(hidden, disk)
         lock = try ballast.relieving { () throws(StorageError) in try disk.lock("\(hidden)/lock") }
@@ -62,7 +65,7 @@ public final class DataFolder: Sendable {
             try DataFolder.refuseConverting(path, disk)
             if newIdentity == nil { try DataFolder.refuseHalfSetAside(path, disk) }
             try DataFolder.finishSettingAside(path, disk)
-            // This syncs `hidden` in any case, and with it the name of a marker whose process died before it could.
+            // This always syncs `hidden`, and with it the name of a marker whose process crashed before syncing it.
             try DataFolder.makeDurable("\(hidden)/journal", disk)
             // The marker is read only now, because another process may have written it before it released the lock.
             if try disk.names(in: hidden).contains(DataFolder.markerName) {
@@ -96,7 +99,7 @@ public final class DataFolder: Sendable {
 
     var currentMark: FolderMark { mark.locked { $0 } }
 
-    /// `level`, with the raises since the opening.
+    /// `level`, including any raises since the directory was opened.
     package var currentLevel: Int { currentMark.level }
 
     /// Changes the marker, from any thread. `write` must durably replace the file at the path.
@@ -111,11 +114,11 @@ public final class DataFolder: Sendable {
         }
     }
 
-    /// Lets other processes open the folder. Repeating it is harmless.
+    /// Lets other processes open the directory. Repeating the call is harmless.
     public func release() { lock.release() }
 
-    /// Creates the folder if it is missing, and makes its name durable in either case, as an earlier creator may not
-    /// have done so.
+    /// Creates the directory if it is missing. Makes its name durable in either case, because an earlier creator may
+    /// not have done so.
     static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let above = parentFolder(of: path)
         switch try disk.makeFolder(path) {
@@ -125,7 +128,7 @@ public final class DataFolder: Sendable {
             do {
                 try disk.syncFolder(above)
             } catch  where error.code == .readOnly {
-                // A parent folder without read permission belongs to another user, who is responsible for the
+                // A parent directory without read permission belongs to another user, who is responsible for the
                 // durability of the name.
             }
         case .missesParent:
@@ -147,7 +150,7 @@ public final class DataFolder: Sendable {
         }
     }
 
-    /// A folder without a marker must be empty, because the file backend would take any file in it for a key.
+    /// A directory without a marker must be empty, because the file backend would mistake any file in it for a key.
     private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         var names = try disk.names(in: path)
         var cure = "choose an empty directory"
@@ -167,8 +170,8 @@ public final class DataFolder: Sendable {
             path: path)
     }
 
-    /// Refuses a journal without a marker. The marker is durable before the journal begins, so such segments are the
-    /// rest of a damaged folder.
+    /// Rejects a journal without a marker. The marker is durable before the journal is created, so such segments are
+    /// the remains of a corrupt data directory.
     private static func requireNoJournal(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try disk.names(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
         throw StorageError(
@@ -182,7 +185,7 @@ public final class DataFolder: Sendable {
         try writeText(mark.text, hidden, markerName, disk)
     }
 
-    /// Writes a small file atomically: after a crash it is there as a whole or not at all. Durable on return.
+    /// Writes a small file atomically: after a crash it exists completely or not at all. Durable on return.
     static func writeText(
         _ text: String, _ folder: String, _ name: String, _ disk: any StorageDisk
     ) throws(StorageError) {

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The reasons why a storage cannot accept writes for now. Each begins and ends independently of the others.
+/// The reasons why the storage temporarily cannot accept writes. Each begins and ends independently.
 struct Degradation {
     private static let oversizedMilliseconds: UInt64 = 5_000
 
@@ -8,7 +8,7 @@ struct Degradation {
     private let path: String
     private var journalDegradation: StorageError?
     private var flushDegradation: StorageError?
-    /// The error when the engine does not return from a batch; as of the last tick that checked.
+    /// The error while the backend hangs in a batch, as of the last tick that checked.
     private(set) var hangDegradation: StorageError?
     private var lowDegradation: StorageError?
     /// The most that the backend has stored since the disk became low.
@@ -17,7 +17,7 @@ struct Degradation {
     private(set) var isLowAfterDeletes: Bool = false
     /// Set while a peer keeps sending a write that does not fit.
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
-    /// The engine's notice, as of the last `statistics`.
+    /// The backend's notice, as of the last `statistics`.
     private var engineDegradation: StorageError?
     private var lookedForHangMilliseconds: UInt64 = 0
 
@@ -26,7 +26,7 @@ struct Degradation {
 
     init(path: String) { self.path = path }
 
-    /// Every write asks this. Inlined, it does not copy the errors.
+    /// Checked for every write. When inlined, it does not copy the errors.
     @inline(__always) var hasReason: Bool {
         journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowDegradation != nil
             || oversized != nil || engineDegradation != nil
@@ -68,9 +68,9 @@ struct Degradation {
 
     static func resumingBytes(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
 
-    /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free.
-    /// That margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
-    /// - Parameter stored: the bytes that the backend's data takes.
+    /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free. That
+    /// margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
+    /// - Parameter stored: the size of the backend's data, in bytes.
     mutating func noteRoom(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
         peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
         let hasShrunk = stored < peakStoredBytes / 2
@@ -99,8 +99,8 @@ struct Degradation {
         if let until = oversized?.untilMilliseconds, nowMilliseconds >= until { oversized = nil }
     }
 
-    /// Detects an engine that hangs. Engines wait for locks of other programs, and some do so without a limit or an
-    /// error, such as LMDB.
+    /// Detects a hung backend. Backends wait for other programs' locks, and some, such as LMDB, do so without a timeout
+    /// or an error.
     /// - Parameter batchTakes: takes the flusher's lock, so it is not called on every tick.
     mutating func lookForHang(nowMilliseconds: UInt64, longestBatch: Duration, batchTakes: () -> Duration?) {
         guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }

@@ -1,22 +1,24 @@
 import KVProtocols
 
-/// Looks, before a storage uses its engine, whether that still finds everything that it was given.
+/// A startup check that the backend still returns every record that it was given.
 ///
-/// Engines with pages of their own rarely have checksums over them. A bit that flips there hides a record, or shows an
-/// older one in its place, and no checksum of a record tells. The digests do, which are written in the same batches.
+/// Backends with their own page format rarely checksum their pages. A flipped bit in a page can hide a record, or
+/// expose an older one in its place, and no record checksum detects that. The digests do, because they are written in
+/// the same batches as the records.
 struct EngineCheck {
-    /// With more records only the scrub compares them, which takes its time: reading them all would delay the start by
+    /// Above this many records, only the scrub compares them, at its own pace. Reading them all would delay startup by
     /// seconds.
     static let mostRecords: UInt64 = 1 << 20
 
     private let backend: any StorageBackend
     private let seed: UInt64
-    /// `nil` if the engine only estimates it.
+    /// The number of records; `nil` if the backend only estimates it.
     private let count: UInt64?
 
-    /// - Parameter seed: the key of the digests' hash with which the stored ones were made.
-    /// - Returns: `nil` for an engine without atomic batches, which keeps each record by itself and may rightly differ
-    ///   from the digest after a crash, and for one that lists or counts its records slowly, or has too many.
+    /// - Parameter seed: the hash key with which the stored digests were computed.
+    /// - Returns: `nil` for a backend without atomic batches, which stores each record separately and may legitimately
+    ///   differ from the digest after a crash. Also `nil` for one that lists or counts its records slowly, or has too
+    ///   many.
     init?(_ backend: any StorageBackend, seed: UInt64) throws(StorageError) {
         let capabilities = backend.capabilities
         guard capabilities.atomicBatches, capabilities.durable, capabilities.orderedScan else { return nil }
@@ -27,10 +29,10 @@ struct EngineCheck {
         self.seed = seed
     }
 
-    /// The partitions whose records are not those of their digests. O(keys).
+    /// The partitions whose records do not match their digests. O(keys).
     /// - Parameter digests: one for each partition; `nil` where there is none to compare with.
-    /// - Throws: `.damaged` when the engine has records that it doesn't list, or lists some out of order: then it
-    ///   doesn't find them all, and what it is given next may go astray, too.
+    /// - Throws: `.damaged` if the backend has records that it does not list, or lists some out of order. It then
+    ///   cannot find all its records, and may misplace new ones too.
     func changed(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
         var changed: Set<Int> = []
         var listed: UInt64 = 0
@@ -51,7 +53,7 @@ struct EngineCheck {
         return changed
     }
 
-    /// - Returns: the digest of the partition's records; `nil` when not all have a version.
+    /// - Returns: the digest of the partition's records; `nil` if any of them lacks a version.
     private func list(
         _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
     ) throws(StorageError) -> PartitionDigest? {

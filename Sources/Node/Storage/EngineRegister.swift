@@ -1,19 +1,22 @@
 import KVProtocols
 
-/// Registers in the engine's metadata, whose values have at most 1 MiB: in parts, of which the first begins with the
-/// length of the whole (u32). A crash may leave parts of two registers. That is harmless, as the journal has the newer
-/// one until the flush is complete.
+/// Stores transaction records in the backend's metadata. A metadata value has at most 1 MiB, so a transaction record is
+/// split into parts, and the first part begins with the total length (u32).
+///
+/// A crash may leave parts of two transaction records. That is harmless, because the journal has the newer one until
+/// the flush is complete.
 enum EngineRegister {
     private static let partBytes = 512 << 10
-    /// Longer ones are never written (`transactionBytes`, one more transaction, and their keys).
+    /// An upper bound that is never exceeded: a transaction record holds at most `transactionBytes`, one more
+    /// transaction, and their keys.
     private static let maximumParts = 256
 
     static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
 
-    /// How many parts a register of this encoded length has.
+    /// The number of parts of a transaction record with this encoded length.
     static func parts(of length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
 
-    /// The operations that store a register in place of one with `former` parts.
+    /// The operations that store a transaction record in place of one with `former` parts.
     static func operations(_ partition: PartitionID, _ register: Register, former: Int) -> [StorageOperation] {
         let bytes = RegisterCodec.encode(register)
         let count = parts(of: bytes.count)
@@ -26,8 +29,8 @@ enum EngineRegister {
         }
     }
 
-    /// The names and values of all parts; empty when there is no register.
-    /// - Throws: `.damaged`, and what `metadata` throws.
+    /// The names and values of all parts; empty if there is no transaction record.
+    /// - Throws: `.damaged`, and the errors of `metadata`.
     static func read(
         _ backend: any StorageBackend, _ partition: PartitionID
     ) throws(StorageError) -> [(name: String, bytes: [UInt8])] {
@@ -46,7 +49,7 @@ enum EngineRegister {
         return parts
     }
 
-    /// - Throws: as above.
+    /// - Throws: the same errors as `read`.
     static func register(
         _ backend: any StorageBackend, _ partition: PartitionID
     ) throws(StorageError) -> (register: Register, parts: Int)? {

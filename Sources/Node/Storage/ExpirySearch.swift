@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// Looks for expired values that nobody reads any more, which would otherwise occupy their space for ever. It only
-/// reports them; the leader replaces them with tombstones, as a read would.
+/// Finds expired values that are no longer read, and would otherwise occupy their space forever. It only reports them;
+/// the leader replaces them with tombstones, as it would for a read.
 ///
-/// It reads headers, not values, and only partitions in which something may have expired: all of them once after the
-/// start, then those whose earliest expiry has passed. It rests much longer than it works, however slow the engine is.
+/// It reads headers, not values, and only in partitions where a value may have expired: all of them once after startup,
+/// and then those whose earliest expiry has passed. It pauses much longer than it works, however slow the backend is.
 ///
-/// `@unchecked Sendable`: only the thread that takes the steps touches `partition`, `after`, `earliest` and `rest`;
+/// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and `rest`;
 /// `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private struct State {
@@ -15,13 +15,13 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         var dueAt: [UInt64]
     }
 
-    /// The rest after each page, as a multiple of the time that it took.
+    /// The pause after each page, as a multiple of the time that the page took.
     private static let restFactor = 20
     private static let shortestRest = 10
-    /// How long after a round the next one begins, because a partition without values to find is searched quickly.
+    /// The pause between two rounds, needed because a partition with nothing to find is searched quickly.
     private static let roundRest = 1_000
     private static let page = 128
-    /// The page size for engines that examine all keys for each page.
+    /// The page size for backends that examine all keys for each page.
     private static let unorderedPage = BackendLoad.scanRecords
 
     private let backend: any StorageBackend
@@ -34,7 +34,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private var earliest: UInt64 = .max
     /// Milliseconds until the next step.
     private var rest = shortestRest
-    /// `nil` when the caller takes the steps.
+    /// `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -48,12 +48,12 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         if driver == .threads { thread = try WorkerThread("kv-expiry") { [self] in run() } }
     }
 
-    /// Marks a partition in which the backend has stored a value that expires. From any thread.
+    /// Marks a partition in which the backend has stored a value that expires. May be called from any thread.
     func mark(_ partition: PartitionID, dueAt time: UInt64 = 0) {
         monitor.look { $0.dueAt[Int(partition.rawValue)] = min($0.dueAt[Int(partition.rawValue)], time) }
     }
 
-    /// Ends the thread after the current page. Repeating it is harmless.
+    /// Stops the thread after the current page. Repeating the call is harmless.
     func finish() {
         monitor.update { $0.isStopping = true }
         thread?.join()

@@ -1,23 +1,24 @@
 import KVProtocols
 
-/// One generation on its way into the backend.
+/// Writes one generation of the overlay to the backend.
 ///
-/// Its order is: wipes; then per partition its register, its puts and purges sorted by key, its state, its digest; then
-/// the node's metadata; last the checkpoint. If a crash leaves any part of this without the new checkpoint, the journal
-/// still holds everything above the old one, and replaying all of it in order leads to the same content.
+/// The order is: wipes; then, for each partition, its transaction record, its puts and purges sorted by key, its state
+/// and its digest; then the node's metadata; and last the checkpoint. If a crash leaves any part of this without the
+/// new checkpoint, the journal still holds every entry after the old checkpoint, and replaying them in order produces
+/// the same content.
 struct FlushJob: Sendable {
     let generation: OverlayGeneration
     /// The digests of the touched partitions, as of `checkpoint.position`.
     let digests: [Int: PartitionDigest]
     /// The highest versions ever put into the touched partitions.
     var newest: [Int: Version] = [:]
-    /// How many parts the engine may have of the registers that this generation replaces.
+    /// How many parts the backend may have of each transaction record that this generation replaces.
     var registerParts: [Int: Int] = [:]
     let checkpoint: StorageCheckpoint
     /// Stored before anything else.
     var manifest: StorageManifest?
     let limits: Limits
-    /// Whether the disk was full. Deletes then come first, because they make room that others need.
+    /// Whether the disk was full. Deletes are then applied first, because they free space that other operations need.
     var deletesFirst = false
     /// Metadata of this size is a part of a large transaction record.
     var largeMetadataBytes = Reserves.standardUnit
@@ -43,10 +44,11 @@ struct FlushJob: Sendable {
         func times(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
     }
 
-    /// Applies everything. It may be repeated after any error, as every operation states an end result. `pause` is
-    /// called between batches with the number of operations in the last one, and returns the limits of the next.
-    /// `relieve` is called when the disk is full, with whether the batch holds values; if it has made room, the batch
-    /// is applied again.
+    /// Applies the whole job. It may be repeated after any error, because every operation specifies an end result.
+    ///
+    /// `pause` is called between batches with the number of operations in the last one, and returns the limits of the
+    /// next. `relieve` is called when the disk is full, with whether the batch holds values. If it has freed space, the
+    /// batch is applied again.
     /// - Throws: the errors of `apply`.
     func run(
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil, pause: ((Int) -> Limits)? = nil
@@ -64,8 +66,8 @@ struct FlushJob: Sendable {
         for (name, bytes) in generation.node.sorted(by: { $0.key < $1.key }) {
             try batch.add(.metadata(.node, name, bytes), bytes: bytes?.count ?? 0)
         }
-        // The checkpoint states that all of this is there. Where a crash may tear a batch, the checkpoint needs a batch
-        // of its own: some file systems keep the order of two new names only within one folder, and some not even
+        // The checkpoint asserts that all of this is stored. If a crash may tear a batch, the checkpoint needs its own
+        // batch: some file systems preserve the order of two new names only within one directory, and some not even
         // there.
         if !backend.capabilities.atomicBatches { try batch.apply() }
         try batch.add(.metadata(.node, StorageCheckpoint.name, checkpoint.bytes), bytes: 0)
@@ -115,7 +117,8 @@ struct FlushJob: Sendable {
         let id = PartitionID(UInt16(partition))
         let changes = generation.partitions[partition]
         if let register = generation.registers[partition] {
-            // They come first, so that a batch that ends among them separates nothing.
+            // The parts come first, so that a batch boundary among them does not separate the records from their
+            // digest.
             for part in EngineRegister.operations(id, register, former: registerParts[partition] ?? 1) {
                 try batch.add(part, bytes: part.metadataBytes)
             }
@@ -198,7 +201,7 @@ private struct Batch {
         bytes = 0
     }
 
-    /// On a full disk a delete may make the room that the next one needs.
+    /// Splits a divisible batch if the disk is full, because one delete may free the space that the next one needs.
     private func apply(_ operations: [StorageOperation]) throws(StorageError) {
         do throws(StorageError) {
             return try backend.apply(operations)
@@ -218,8 +221,8 @@ private struct Batch {
 }
 
 extension StorageOperation {
-    /// Whether the operation only takes space: deletes make room, and metadata replaces existing data, except for the
-    /// parts of a large transaction record.
+    /// Whether the operation only consumes space. Deletes free space, and metadata replaces existing data, except for
+    /// the parts of a large transaction record.
     fileprivate func holdsValue(_ largeMetadataBytes: Int) -> Bool {
         if case .put(_, _, let record) = self { return !record.isTombstone }
         return metadataBytes >= largeMetadataBytes

@@ -1,37 +1,39 @@
 import KVProtocols
 
-/// How long the flusher rests between the batches that it hands to the backend.
+/// How long the flusher pauses between the batches that it passes to the backend.
 ///
-/// A backend syncs a batch as a whole, and the disk writes pages in the order in which they arrive. A journal that
-/// syncs behind ten thousand of them waits for tens of milliseconds, and so do all clients with a write in it. So
-/// batches are small, and between them the disk is free for the journal. In total a flush rests for a multiple of its
-/// work, up to a limit, within which a value reaches the backend; a single large batch followed by one rest would take
-/// as long.
+/// A backend syncs a batch as a whole, and the disk writes pages in order of arrival. A journal sync that is queued
+/// behind ten thousand pages waits for tens of milliseconds, and so does every client with a write in it. Batches are
+/// therefore small, and the disk is free for the journal between them.
+///
+/// In total, a flush pauses for a multiple of its working time, up to a limit that bounds how soon a value reaches the
+/// backend. A single large batch followed by one pause would take as long.
 enum FlushPacing {
-    /// The amount of changes that waits for the current flush to end.
+    /// The size of the backlog of changes that wait for the current flush to end.
     enum Urgency: Comparable {
-        /// No more waits than arrives during one flush.
+        /// The backlog is no larger than the changes that arrive during one flush.
         case none
-        /// More waits, so the flusher no longer rests.
+        /// The backlog is larger, so the flusher no longer pauses.
         case high
-        /// So much waits that clients will soon be refused. Batches grow as well, which costs less for each operation.
+        /// The backlog is so large that clients will soon be rejected. Batches also grow, which lowers the cost per
+        /// operation.
         case highest
     }
 
     /// How much larger batches are at the highest urgency.
     static let growth = BackendLoad.urgentGrowth
-    /// The rest as a multiple of the work.
+    /// The pause as a multiple of the working time.
     static let factor: UInt64 = 8
-    /// The longest total rest of one flush, including the rest after it, in milliseconds.
+    /// The longest total pause of one flush, including the pause after it, in milliseconds.
     static let longestMilliseconds: UInt64 = 4_000
 
-    /// The rest in milliseconds after a batch that took `took` and had `part` of the `whole` operations of its flush.
+    /// The pause in milliseconds after a batch that took `took` and had `part` of the `whole` operations of its flush.
     static func rest(afterMilliseconds took: UInt64, part: Int, of whole: Int) -> UInt64 {
         let share = longestMilliseconds * UInt64(max(0, part)) / UInt64(max(1, part, whole))
         return min(factor * min(took, longestMilliseconds), share)
     }
 
-    /// The remaining rest, in milliseconds, after a flush that took `took` in total, `rested` of it at rest.
+    /// The remaining pause, in milliseconds, after a flush that took `took` in total, including pauses of `rested`.
     static func rest(afterFlushOf took: UInt64, rested: UInt64) -> UInt64 {
         let work = min(took - min(rested, took), longestMilliseconds)
         let all = min(factor * work, longestMilliseconds)

@@ -2,15 +2,15 @@
 struct FlushSchedule {
     /// The time since the last change after which the storage counts as idle.
     private static let quietMilliseconds: UInt64 = 100
-    /// Under load, the time for which changes gather. With the overlay's limit, it bounds the replay after a crash.
+    /// How long changes accumulate under load. With the overlay's limit, it bounds the replay after a crash.
     private static let gatheringMilliseconds: UInt64 = 5_000
-    /// The changes per second from which the storage is under load.
+    /// The changes per second at or above which the storage is under load.
     private static let loadedRate: UInt64 = 1_000
-    /// The time for which a flush may lack disk space before others are merged with it.
+    /// How long a flush may lack disk space before later changes are merged into it.
     private static let stuckMilliseconds: UInt64 = 1000
 
     private let flushDelayMilliseconds: UInt64
-    /// The core's clock at its last tick, and when the first change of the active generation came.
+    /// The core's clock at its last tick, and the time of the active generation's first change.
     private(set) var nowMilliseconds: UInt64 = 0
     private var dirtySinceMilliseconds: UInt64 = 0
     /// `appended` before that change.
@@ -18,15 +18,15 @@ struct FlushSchedule {
     /// `appended` at the last tick, and the time of the last tick at which it had changed.
     private var appendedAtTick: UInt64 = 0
     private var stagedMilliseconds: UInt64 = 0
-    /// When the current flush began, and until when the flusher rests after the last one.
+    /// When the current flush began, and until when the flusher pauses after the last one.
     private var flushSinceMilliseconds: UInt64 = 0
     private var restUntilMilliseconds: UInt64 = 0
-    /// When the backend's figures were last requested.
+    /// When the backend's statistics were last requested.
     private var measuredMilliseconds: UInt64 = 0
 
     init(flushDelayMilliseconds: UInt64) { self.flushDelayMilliseconds = flushDelayMilliseconds }
 
-    /// Whether the oldest change has waited long enough, and the flusher's rest is over.
+    /// Whether the oldest change has waited long enough, and the flusher's pause is over.
     var isDue: Bool {
         let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         return waited >= flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
@@ -59,7 +59,7 @@ struct FlushSchedule {
 
     mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
 
-    /// - Parameter rested: how long the flush rested between its batches, in milliseconds.
+    /// - Parameter rested: how long the flush paused between its batches, in milliseconds.
     mutating func finishFlush(rested: UInt64) {
         let took = nowMilliseconds - flushSinceMilliseconds
         restUntilMilliseconds = nowMilliseconds + FlushPacing.rest(afterFlushOf: took, rested: rested)

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// Hands generations to the backend, one at a time, on a thread of its own.
+/// Writes generations to the backend, one at a time, on a dedicated thread.
 ///
-/// `@unchecked Sendable`: only the thread that takes the steps touches `hasEnded`; `thread` is set before `init`
+/// `@unchecked Sendable`: only the thread that runs the steps touches `hasEnded`; `thread` is set before `init`
 /// returns; all other mutable state is behind the monitor.
 final class FlusherThread: StorageWorker, @unchecked Sendable {
     private struct State {
@@ -14,20 +14,20 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         var isStopping = false
         var flushed: UInt64 = 0
         var flushes: UInt64 = 0
-        /// How long the last flush, or the one under way, has rested between its batches, in milliseconds.
+        /// How long the current or last flush has paused between its batches, in milliseconds.
         var rested: UInt64 = 0
         /// The urgency of the current flush.
         var urgency = FlushPacing.Urgency.none
         var error: StorageError?
         /// When the backend received its current batch, in nanoseconds.
         var batchSince: UInt64?
-        /// The number of consecutive attempts that met another program's transaction.
+        /// The number of consecutive attempts that were blocked by another program's transaction.
         var busyAttempts = 0
-        /// The backend's most recent figures.
+        /// The backend's most recent statistics.
         var figures: Result<BackendStatistics, StorageError>?
         var wantsFigures = false
 
-        /// Returns whether the figures were requested, and clears the request.
+        /// Returns whether statistics were requested, and clears the request.
         mutating func takeWish() -> Bool {
             defer { wantsFigures = false }
             return wantsFigures
@@ -41,7 +41,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         case stop
     }
 
-    /// The number of failed attempts that are not reported: other programs may briefly read an engine's files.
+    /// The number of failed attempts that are not reported, because other programs may briefly read a backend's files.
     private static let quietAttempts = 4
 
     private let backend: CommitTimer
@@ -51,7 +51,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private let clock: NodeClock
     private let notify: @Sendable (StorageEvent) -> Void
     private var hasEnded = false
-    /// `nil` when the caller takes the steps.
+    /// `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -71,9 +71,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     var commits: CommitTimer.Totals { backend.totals }
 
-    /// The backend's most recently measured figures: some engines count every key, which the node's core can't wait
-    /// for. Only the first call measures; later ones request new figures from the flusher's thread if they are
-    /// `refreshing`.
+    /// The backend's most recently measured statistics. Some backends count every key, and the node's core cannot wait
+    /// for that. Only the first call measures. With `refreshing`, later calls request new statistics from the flusher's
+    /// thread.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let known = monitor.update { state in
             // The first request also creates the ballast.
@@ -115,15 +115,15 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         monitor.update { $0.urgency = urgency }
     }
 
-    /// How long the last flush rested between its batches, in milliseconds.
+    /// How long the last flush paused between its batches, in milliseconds.
     var rested: UInt64 { monitor.look { $0.rested } }
 
     func discard(_ generation: OverlayGeneration) {
         monitor.update { $0.discarded.append(generation) }
     }
 
-    /// Ends the thread after the current job, if any, was completed (or, when `abandoning`, as soon as possible).
-    /// Returns the position of the last successful flush.
+    /// Stops the thread after it has completed any current job, or as soon as possible if `abandoning`. Returns the
+    /// position of the last successful flush.
     /// - Throws: the error of the current job.
     func finish(abandoning: Bool) throws(StorageError) -> UInt64 {
         monitor.update { state in
@@ -180,8 +180,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         if case .success(let figures) = measure() { ballast?.fill(reusable: figures.bytesReusable) }
     }
 
-    /// A backend's figures may be estimates, but they decide whether writes are admitted. The node therefore uses its
-    /// own measurement of the free space, and bounds the others so that no sum overflows.
+    /// A backend's statistics may be estimates, but they decide whether writes are admitted. The node therefore uses
+    /// its own measurement of the free space, and bounds the other values so that no sum overflows.
     private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
         var figures = reported
         if backend.capabilities.durable, let space = ballast?.space { figures.bytesFree = UInt64(space.freeBytes) }
@@ -233,7 +233,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 return (state.isStopping, 1...FlusherThread.quietAttempts ~= state.busyAttempts)
             }
             if !isQuiet { notify(.flushFailed(error)) }
-            // Until a flush succeeds nothing else gets its turn, and people need current figures to see the reason.
+            // No other work runs until a flush succeeds, and operators need current statistics to see the reason.
             if monitor.look({ $0.takeWish() }) { measure() }
             return isStopping ? end() : .retryLater
         } catch {
@@ -243,9 +243,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Whether to try again. The journal has everything that the engine lacks, and an engine keeps working after any of
-    /// these errors: after a failed commit or sync it reports `.poisoned`, which is permanent. Damage is permanent,
-    /// too, but intact records stay readable: see `NodeStorage.isDamaged`.
+    /// Whether to retry the flush. The journal has everything that the backend lacks, and a backend keeps working after
+    /// any of these errors. After a failed commit or sync it reports `.poisoned` instead, which is permanent.
+    /// Corruption is permanent too, but intact records stay readable; see `NodeStorage.isDamaged`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
         case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true
@@ -253,16 +253,16 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Frees reserved space for a batch that found the disk full. A batch with values gets only half of the reserve, as
-    /// its last values were accepted before the shortage was known.
+    /// Frees reserved space for a batch that found the disk full. A batch with values may use it because its last
+    /// values were accepted before the shortage was known, but gets only half of the reserve.
     private func relieve(_ error: StorageError, _ holdsValues: Bool) -> Bool {
         guard ballast?.give(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))
         return true
     }
 
-    /// Leaves the disk to the journal between two batches. Rests only if a thread takes the steps: other callers have
-    /// no time for it.
+    /// Leaves the disk to the journal between two batches. Pauses only if a dedicated thread runs the steps, because
+    /// other callers cannot wait.
     private func rest(after work: Duration, part: Int, of whole: Int) {
         guard thread != nil, monitor.look({ $0.urgency == .none && !$0.isStopping }) else { return }
         let took = UInt64(max(0, work / .milliseconds(1)))

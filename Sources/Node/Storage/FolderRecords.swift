@@ -1,12 +1,13 @@
 public import KVProtocols
 
 extension StorageConversion.Place {
-    /// Passes every record of a stopped node's folder to `body`, tombstones included, partition by partition in order
-    /// of keys, in pages of up to 1,000 records or 16 MiB. First moves records that are only in the journal into the
-    /// engine. A transaction that the node knows to have taken effect is there as a whole, any other one not at all.
-    /// - Throws: `.inUse` while a node runs on the folder, `.foreign` when it holds no such data or is half set aside,
-    ///   `.unsupported` for an engine that is not durable, `.damaged` when a record fails verification, the engine's
-    ///   errors as `StorageError`, and the errors of `body`.
+    /// Passes every record in a stopped node's data directory to `body`, including tombstones. The records are ordered
+    /// by partition and key, in pages of up to 1,000 records or 16 MiB. Records that are only in the journal are first
+    /// flushed to the backend. A transaction that the node knows to have taken effect is included completely, and any
+    /// other not at all.
+    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if it holds no such data or is partly moved
+    ///   aside, `.unsupported` for a backend that is not durable, `.damaged` if a record fails verification, the
+    ///   backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
         try drainJournal(partitions, disk)
@@ -28,11 +29,11 @@ extension StorageConversion.Place {
 }
 
 private enum FolderRecords {
-    /// What transactions have written and this member has not stored yet, in order of keys.
+    /// The writes of chosen transactions that this member has not stored yet, in key order.
     ///
-    /// A write of a transaction is sent only once it is chosen, and with it everything that the register lists before
-    /// it. So all transactions up to the last one with a stored write took effect. A newer write of the same leader
-    /// proves the same.
+    /// A transaction's write is sent only once the transaction is chosen, together with every transaction listed before
+    /// it in the transaction record. All transactions up to the last one with a stored write have therefore taken
+    /// effect. A newer write from the same leader proves the same.
     static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
         guard let register = try EngineRegister.register(backend, partition)?.register else { return [] }
         var held: [Key: Version] = [:]
@@ -53,7 +54,7 @@ private enum FolderRecords {
         return newest.values.sorted { $0.key < $1.key }
     }
 
-    /// Puts the missing records up to the page's last key into their places.
+    /// Merges the missing records up to the page's last key into the page.
     static func merge(
         _ page: [(key: Key, record: Record)], _ missing: inout ArraySlice<KeyRecord>
     ) -> [(key: Key, record: Record)] {

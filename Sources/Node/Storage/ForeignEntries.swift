@@ -7,7 +7,7 @@ package struct ForeignEntries {
     let names: [String]
     private let path: String
 
-    /// - Parameter files: those of the backend in the directory.
+    /// - Parameter files: the files of the directory's backend.
     package init(in path: String, besides files: BackendFiles) throws(StorageError) {
         try self.init(in: DataFolder.place(of: path), besides: files, SystemDisk())
     }
@@ -24,9 +24,9 @@ package struct ForeignEntries {
         }
     }
 
-    /// Checks that a backend can move in beside these entries.
+    /// Checks that a backend's files can be placed alongside these entries.
     /// - Parameter created: the entries that the backend has created in another directory.
-    /// - Throws: `.foreign`, with the entries that are in its way.
+    /// - Throws: `.foreign`, naming the conflicting entries.
     package func requireRoom(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
         if case .named(let own) = files { needed.formUnion(own) }

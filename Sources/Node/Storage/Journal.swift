@@ -1,11 +1,13 @@
 import KVProtocols
 
-/// The sequential log in front of the backend: segment files of frames, preallocated and recycled.
+/// The write-ahead log in front of the backend: segment files of frames, preallocated and recycled.
 ///
-/// Plain blocking code for one thread at a time. **Order of durability:** a segment is named `segment-...` only after
-/// its header is durable, frames go into it only after its name is, and a later segment gets frames only after every
-/// frame of the earlier one was synced. So a segment without a valid header, or a hole between two segments, is damage
-/// and never the trace of a crash.
+/// Plain blocking code for one thread at a time.
+///
+/// **Order of durability:** a segment is named `segment-...` only after its header is durable. Frames are written to it
+/// only after its name is durable. A later segment gets frames only after every frame of the earlier one has been
+/// synced. A segment without a valid header, or a gap between two segments, is therefore corruption, and never the
+/// result of a crash.
 final class Journal {
     /// The maximum number of buffers in one write; Linux accepts 1,024.
     private static let framesPerWrite = 512
@@ -21,20 +23,20 @@ final class Journal {
     private let files: JournalFolder
     private let folder: UInt64
     private let segmentBytes: Int
-    /// The size of a segment when the disk has no room for a whole one, unless a frame needs more.
+    /// The size of a segment if the disk has no space for a whole one, unless a frame needs more.
     private let shortSegment: Int
-    /// Ascending; the last one takes the frames.
+    /// In ascending order. New frames are appended to the last one.
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
     private var reserve: JournalReserve
     /// Whether the last segment was the reserve.
     private var isInReserve: Bool = false
     /// Whether a failed write may have left valid frames after the last segment's end. A new segment would overlap
-    /// them, which recovery takes for corruption.
+    /// them, which recovery treats as corruption.
     private var hasUnfinishedWrite: Bool = false
     /// The size of the entries that this instance has made durable.
     private(set) var entryBytes: Int = 0
-    /// Every entry up to here is on the disk.
+    /// Every entry up to this position is on disk.
     private(set) var durable: UInt64
     private(set) var syncs: UInt64 = 0
     /// The duration of the latest of those syncs.
@@ -45,9 +47,9 @@ final class Journal {
     /// Set when a spare file did not fit: the free space at which the next attempt is made.
     private var retrySparesAt: UInt64?
 
-    /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the rest of a torn write can
+    /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the remains of a torn write can
     /// never be mistaken for a frame.
-    /// - Parameter relieve: makes room on a full disk, and returns whether there is more than before.
+    /// - Parameter relieve: frees space on a full disk, and returns whether it freed any.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,
@@ -89,7 +91,7 @@ final class Journal {
     var segmentCount: Int { segments.count }
     var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
-    /// What `removeSpares` would return to the disk.
+    /// The space that `removeSpares` would free.
     var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + (reserve.isPresent ? reserve.length : 0)) }
 
     /// The size of the file that the next `addSpares` would create; 0 if there is none.
@@ -98,10 +100,10 @@ final class Journal {
         return lacksSpare ? segmentBytes : reserve.needsFile ? reserve.wantedLength : 0
     }
 
-    /// The most that the reserve offers to values.
+    /// The most bytes of values that the reserve can hold.
     var reserveCapacity: Int { reserve.length - reserve.deleteBytes }
 
-    /// What the reserve lacks of the length that it should have.
+    /// The number of bytes by which the reserve is shorter than it should be.
     var missingReserveBytes: Int { reserve.wantedLength - (reserve.isPresent || isInReserve ? reserve.length : 0) }
 
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
@@ -157,9 +159,9 @@ final class Journal {
         }
     }
 
-    /// Makes later syncs cheap by filling space ahead with zeros, after a write of `length` bytes at the segment's end.
-    /// The first write into reserved space changes the file system's metadata, and a sync that includes this takes
-    /// twice as long. Zeros are no valid frame, whatever part of them a crash leaves.
+    /// Makes later syncs cheap by filling the space ahead with zeros, after a write of `length` bytes at the segment's
+    /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes this
+    /// takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
     private static func writeAhead(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
         let end = segment.end + length
         guard end > segment.written else { return }
@@ -173,7 +175,7 @@ final class Journal {
         }
     }
 
-    /// Releases the segments whose entries the backend has, except the current one. O(segments released).
+    /// Releases the segments whose entries are in the backend, except the current one. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
         if isInReserve, !hasUnfinishedWrite, position >= durable, spares.contains(where: \.isAllocated) {
             try leaveReserve()
@@ -183,7 +185,7 @@ final class Journal {
             do {
                 try letGo(segments[count])
             } catch  where error.code == .full || error.code == .readOnly {
-                // There is no room even for a name, so the remaining segments wait until the next call.
+                // There is no space even for a directory entry, so the remaining segments wait until the next call.
                 break
             }
             segments[count].file.close()
@@ -240,7 +242,7 @@ final class Journal {
             }
             try reserve.remove()
         } catch  where error.code == .readOnly || error.code == .full {
-            // The caller asks again for as long as the disk is low.
+            // The caller retries for as long as the disk is low.
         }
     }
 
@@ -283,7 +285,7 @@ final class Journal {
 
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
 
-    /// `nil` if the disk does not tell.
+    /// `nil` if the disk does not report its free space.
     private var freeBytes: UInt64? { (try? files.disk.room(in: files.path)).map { min($0.bytes, 1 << 62) } }
 
     private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
@@ -292,7 +294,8 @@ final class Journal {
         segments.last.map { $0.file.length - $0.end } ?? 0
     }
 
-    /// After a failed sync the system may have marked the pages clean: a second one would succeed and prove nothing.
+    /// A failed sync poisons the journal. The kernel may have marked the pages clean, so a second sync would succeed
+    /// and prove nothing.
     private static func sync(_ file: any StorageFile) throws(StorageError) {
         do {
             try file.sync()
@@ -306,8 +309,9 @@ final class Journal {
         }
     }
 
-    /// The file for a segment with room for a frame of `room` bytes. Where the disk has no space for a whole one, it is
-    /// the reserve, or else a short file, which is enough until the backend has the entries of the other segments.
+    /// The file for a segment with space for a frame of `room` bytes. If the disk has no space for a whole segment,
+    /// this is the reserve, or else a short file, which is enough until the backend has the entries of the other
+    /// segments.
     private func findFile(number: UInt64, room: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
@@ -318,8 +322,8 @@ final class Journal {
             return (new, try files.create(new.name, length: max(segmentBytes, least)))
         } catch  where error.code == .full {
             if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
-            // That rest may be what the reserve has kept for deletes, which the backend must not get. The margin is for
-            // partly used blocks.
+            // That unused space may be the part of the reserve that is kept for deletes, which the backend must not
+            // get. The margin is for partly used blocks.
             if case let rest = freeRest() - shortSegment, rest > max(shortSegment, least) {
                 return (new, try files.create(new.name, length: rest))
             }
@@ -346,7 +350,7 @@ final class Journal {
         return nil
     }
 
-    /// Creates the next segment, with room for at least one frame of `room` bytes.
+    /// Creates the next segment, with space for at least one frame of `room` bytes.
     private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
@@ -360,7 +364,7 @@ final class Journal {
             try Journal.sync(file)
             try files.rename(spare.name, to: header.name)
         } catch let error {
-            // The file has no segment's name yet, so nothing has begun, and a full disk allows a retry.
+            // The file does not have a segment's name yet, so nothing has begun, and a retry is safe after a full disk.
             file.close()
             if isReserve, try reserve.keep(spare.name, length: file.length) { throw error }
             if file.length == segmentBytes { spares.append(spare) } else { try files.remove(spare.name) }
@@ -373,7 +377,7 @@ final class Journal {
                 .poisoned, "fsync of the journal directory failed; check the disk, then restart the node",
                 cause: error.cause, path: error.path)
         }
-        // After a restart on a full disk, the rest of the last segment stands in for a reserve that is gone.
+        // After a restart on a full disk, the unused space of the last segment substitutes for a missing reserve.
         isInReserve = isReserve || hadRest && !hasUnusedRest && !hadReserve
         hasUnusedRest = false
         segments.append(

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The form of a staged change in a frame (little-endian, each starts with its kind):
+/// The encoding of a staged change in a frame (little-endian, each starts with its kind):
 ///
 ///     put    1  u16 partition  u16 key length  key  record header (38)  value
 ///     purge  2  u16 partition  u16 key length  key
@@ -9,7 +9,7 @@ import KVProtocols
 ///     node   5  u8 name length  name  u32 length or 0xFFFFFFFF for none  bytes
 ///     register  6  u16 partition  u32 length  register
 ///
-/// Registers are there since level 7 (`ClusterLevel.transactions`).
+/// Transaction records (`register`) exist since level 7 (`ClusterLevel.transactions`).
 enum JournalEntry {
     case put(PartitionID, Key, Record)
     case purge(PartitionID, Key)
@@ -28,7 +28,7 @@ enum JournalEntry {
         static let absent = UInt32.max
     }
 
-    /// Reads the next entry of a frame's payload; `nil` when the bytes are not one.
+    /// Reads the next entry of a frame's payload; `nil` if the bytes are not a valid entry.
     init?(_ reader: inout ByteReader) {
         guard let kind = reader.integer(UInt8.self) else { return nil }
         if kind == Kind.node {

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The folder in which the journal keeps its segments.
+/// The directory in which the journal keeps its segments.
 struct JournalFolder: Sendable {
     let disk: any StorageDisk
     let path: String

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The entries that one `commit` passes to the journal, in the memory from which they are written.
+/// The entries that one `commit` passes to the journal, in the buffer from which they are written.
 ///
 /// On disk, little-endian, padded with zeros to a multiple of 8 bytes:
 ///
@@ -10,7 +10,7 @@ import KVProtocols
 ///
 /// The CRC starts with the salt of the segment and covers everything from byte 8 on, so frames from an earlier use of
 /// the file are never valid. The durable position lets recovery distinguish a torn end, which was never acknowledged,
-/// from damage to acknowledged entries.
+/// from corruption of acknowledged entries.
 ///
 /// `@unchecked Sendable`: owned by one thread at a time; ownership passes through the journal thread's monitor.
 final class JournalFrame: @unchecked Sendable {
@@ -39,14 +39,15 @@ final class JournalFrame: @unchecked Sendable {
 
     static func padded(_ count: Int) -> Int { (count + alignment - 1) & ~(alignment - 1) }
 
-    /// Empties the frame for another use; the memory stays.
+    /// Empties the frame for reuse, keeping its memory.
     func reset(firstPosition: UInt64) {
         self.firstPosition = firstPosition
         count = JournalFrame.headerLength
         entries = 0
     }
 
-    /// Room for one more entry of `length` bytes, which the caller fills at once. Amortised O(length).
+    /// Returns the space for one more entry of `length` bytes, which the caller must fill immediately. Amortised
+    /// O(length).
     func appendEntry(length: Int) -> UnsafeMutableRawBufferPointer {
         let needed = JournalFrame.padded(count + length)
         if needed > memory.count {
@@ -105,7 +106,7 @@ struct StoredFrame {
         return UInt64(littleEndian: segment.loadUnaligned(fromByteOffset: offset + 24, as: UInt64.self)) >= position
     }
 
-    /// `nil` unless a whole frame with a right checksum starts at `offset`.
+    /// `nil` unless a whole frame with a valid checksum starts at `offset`.
     init?(_ segment: UnsafeRawBufferPointer, at offset: Int, salt: UInt64) {
         guard offset >= 0, segment.count - offset >= JournalFrame.headerLength else { return nil }
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: segment[offset...]))

@@ -1,14 +1,15 @@
-/// How long the journal's thread lets entries gather before it writes and syncs.
+/// How long the journal's thread lets entries accumulate before it writes and syncs them.
 ///
-/// With idle processors it is best not to wait. But where the thread that submits entries is always running or waiting
-/// for a processor, frequent syncs of few entries make that worse: each one adds a turn, here and on the nodes that are
-/// notified. Waiting leads to fewer turns with more operations each, and costs a client less than the queue for the
-/// processor did. PostgreSQL's `commit_delay` does the same, but is set by hand. docs/maintainers/measurements.md
-/// has measurements of both.
+/// With idle CPUs it is best not to wait. But if the thread that submits entries is always running or waiting for a
+/// CPU, frequent syncs of few entries make that worse: each one adds a turn, here and on the nodes that are notified.
+/// Waiting leads to fewer turns with more operations each, and costs a client less than queueing for the CPU would.
+/// PostgreSQL's `commit_delay` does the same, but is set manually. docs/maintainers/measurements.md has measurements of
+/// both.
 struct JournalPacing: Sendable {
-    /// The longest wait in microseconds. Longer ones gather no more entries, because clients have no more in progress.
+    /// The longest wait in microseconds. A longer one collects no more entries, because clients have no more in
+    /// progress.
     static let longestWait = 1_500
-    /// The number of entries in the last sync from which on several clients may be waiting.
+    /// If the last sync had at least this many entries, several clients may be waiting.
     static let load: UInt64 = 4
     /// The range of the thread's load over which the wait grows from zero to the longest.
     static let busy = 0.55...0.75
@@ -26,7 +27,7 @@ struct JournalPacing: Sendable {
 
     func isDue(at now: UInt64) -> Bool { now >= lookedAt + JournalPacing.interval }
 
-    /// Takes in how long the thread has run or waited for a processor since it began. Times are in nanoseconds, of any
+    /// Records how long the thread has run or waited for a CPU since it started. Times are in nanoseconds, from any
     /// monotonic clock.
     mutating func looked(occupied: UInt64, at now: UInt64) {
         if lookedAt > 0, now > lookedAt, occupied >= self.occupied {
@@ -36,7 +37,7 @@ struct JournalPacing: Sendable {
         lookedAt = now
     }
 
-    /// How long the next sync is to wait, in microseconds.
+    /// How long the next sync should wait, in microseconds.
     var wait: Int {
         guard entries >= JournalPacing.load else { return 0 }
         let busy = JournalPacing.busy

@@ -3,17 +3,19 @@ import KVProtocols
 /// The result of opening a journal: the segments still in use, and every entry that the backend lacks, in order.
 ///
 /// Reading stops at the first incomplete or invalid frame. That is the end of the journal if nothing was acknowledged
-/// after it, and damage otherwise, which is reported and never skipped. A write torn by a power cut and later damage
-/// look alike only in the journal's very last write, and where everything after some point was zeroed: no later frame
-/// proves then that the data was once intact. In that case the position is lower than this node reported before, which
-/// the controller notices (`NodeStorage.durable` only grows).
+/// after it. Otherwise it is corruption, which is reported and never skipped.
+///
+/// A write torn by a power failure is indistinguishable from later corruption only in the journal's very last write, or
+/// if everything after some point was zeroed. No later frame then proves that the data was once intact. If it was, the
+/// position is lower than this node reported before, which the controller detects because `NodeStorage.durable` only
+/// grows.
 struct JournalRecovery {
     let files: JournalFolder
     let folder: UInt64
     private(set) var segments: [JournalSegment] = []
     private(set) var spares: [JournalSpare] = []
     private(set) var nextNumber: UInt64 = 1
-    /// The position of the last entry ever made durable in this folder.
+    /// The position of the last entry ever made durable in this data directory.
     private(set) var lastPosition: UInt64
 
     /// - Parameters:
@@ -168,8 +170,8 @@ struct JournalRecovery {
         }
     }
 
-    /// Makes the recovered entries durable. They may exist only in the system's cache: written but not synced before
-    /// the process died, or marked clean by a failed sync. So they are written again and synced.
+    /// Makes the recovered entries durable by rewriting and syncing them. They may exist only in the page cache:
+    /// written but not synced before the process died, or marked clean by a failed sync.
     private static func makeDurable(
         _ file: any StorageFile, _ bytes: UnsafeRawBufferPointer, upTo end: Int, isNeeded: Bool
     ) throws(StorageError) {

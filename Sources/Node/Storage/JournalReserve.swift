@@ -10,7 +10,7 @@ struct JournalReserve {
 
     /// The length of the file, or of the next one if there is none.
     private(set) var length: Int
-    /// Above `length` once the journal has had a write for which that is too short.
+    /// Greater than `length` once the journal has had a write for which `length` is too short.
     private(set) var wantedLength: Int
     private let longest: Int
     private let files: JournalFolder
@@ -31,7 +31,7 @@ struct JournalReserve {
         if isPresent { try files.sync() }
     }
 
-    /// The part that is not offered to values.
+    /// The part that is reserved for deletes, and not available to values.
     var deleteBytes: Int { length / 8 }
 
     var needsFile: Bool { !isPresent || length < wantedLength }
@@ -43,7 +43,7 @@ struct JournalReserve {
     mutating func check(against names: [String]) { isPresent = isPresent && names.contains(Self.name) }
 
     /// Creates the file if the disk has space for two, and otherwise leaves nothing behind. The space is tested by
-    /// allocating it, because the disk's figures do not include quotas.
+    /// allocating it, because the reported free space does not account for quotas.
     mutating func create() throws(StorageError) {
         let probe: String = "\(Self.name)-probe"
         try files.create(probe, length: wantedLength).close()

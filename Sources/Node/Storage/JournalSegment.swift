@@ -3,7 +3,7 @@ import KVProtocols
 /// The first block of a segment, little-endian, padded with zeros to 4,096 bytes:
 ///
 ///     0  magic u64   8  format u32   12 CRC32C u32 over bytes 16 to 55
-///     16 folder id u64   24 segment number u64   32 first position u64   40 salt u64
+///     16 directory id u64   24 segment number u64   32 first position u64   40 salt u64
 ///     48 u64: bit 0 is set by a clean stop and promises that no frame follows; the bits above it are the file's
 ///        length, or 0 if it was not recorded
 struct SegmentHeader: Hashable {
@@ -19,8 +19,8 @@ struct SegmentHeader: Hashable {
     /// Set by a clean stop: there are no frames after the header.
     var isEmpty = false
 
-    /// The salt differs for each use of a file in this folder. Two uses differ in the low half, which alone guarantees
-    /// different CRC states, so no frame of an earlier use can pass for a new one.
+    /// The salt differs for each use of a file in this data directory. Two uses differ in the low half, which alone
+    /// guarantees different CRC states, so no frame from an earlier use can be mistaken for a new one.
     var salt: UInt64 { folder & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
 
     var name: String { "segment-\(hexadecimal(number))" }
@@ -46,7 +46,7 @@ struct SegmentHeader: Hashable {
         self.firstPosition = firstPosition
     }
 
-    /// - Throws: `.damaged` for bytes that are no header, `.foreign` for a newer format.
+    /// - Throws: `.damaged` if the bytes are not a header, `.foreign` for a newer format.
     init(_ bytes: UnsafeRawBufferPointer, path: String) throws(StorageError) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt64.self) == SegmentHeader.magic, let format = reader.integer(UInt32.self) else {

@@ -1,13 +1,13 @@
 import Glibc
 import KVProtocols
 
-/// Runs the journal on a thread of its own. Frames gather during a sync; all that wait then become one write and one
-/// sync. Where processors are scarce it lets a few more gather (`JournalPacing`).
+/// Runs the journal on a dedicated thread. Frames accumulate during a sync, and all waiting frames then share one write
+/// and one sync. If CPU time is scarce, the thread waits briefly for more (`JournalPacing`).
 ///
-/// The queue needs no limit: its frames are also in the overlay, which is bounded.
+/// The queue needs no limit, because its frames are also in the overlay, which is bounded.
 ///
-/// `@unchecked Sendable`: after `init`, only the thread that takes the steps touches `journal`, `unwritten` and
-/// `hasEnded`, and `finish` does once that thread has ended; everything else is behind the monitor.
+/// `@unchecked Sendable`: after `init`, only the thread that runs the steps touches `journal`, `unwritten` and
+/// `hasEnded`, and `finish` does once that thread has exited; everything else is behind the monitor.
 final class JournalThread: StorageWorker, @unchecked Sendable {
     /// The number of frames kept for reuse, and the largest size worth keeping.
     private static let freeLimit = 4
@@ -54,7 +54,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var isPoisoned: Bool { error.map { !JournalThread.passes($0) } ?? false }
     }
 
-    /// A full disk gets space again, and a read-only one is remounted. Nothing was synced, so the outcome is certain.
+    /// Whether the error is temporary: a full disk can get space again, and a read-only one can be remounted. Nothing
+    /// was synced, so the outcome is certain.
     private static func passes(_ error: StorageError) -> Bool { error.code == .full || error.code == .readOnly }
 
     private enum Work {
@@ -71,7 +72,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     /// The frames that did not fit on the disk.
     private var unwritten: ArraySlice<JournalFrame> = []
     private var hasEnded = false
-    /// `nil` when the caller takes the steps.
+    /// `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -98,7 +99,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// To be called now and then by the thread that submits frames: its load determines how long they gather. O(1).
+    /// Must be called periodically by the thread that submits frames, whose load determines how long they accumulate.
+    /// O(1).
     func pace() {
         guard thread != nil, case let now = Clocks.monotonicNanoseconds(), monitor.look({ $0.pacing.isDue(at: now) }),
             let occupied = ThreadOccupancy.nanoseconds()
@@ -130,8 +132,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if let error { throw error }
     }
 
-    /// Ends the thread without waiting for queued frames: call `drain` first to keep them. With `applied`, the position
-    /// up to which the backend has everything, the journal is left empty.
+    /// Stops the thread without waiting for queued frames; call `drain` first to keep them. With `applied`, the
+    /// position up to which the backend has everything, the journal is left empty.
     func finish(applied: UInt64?) throws(StorageError) {
         monitor.update { $0.isStopping = true }
         if let thread { thread.join() } else { run() }
@@ -140,7 +142,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             do {
                 try journal.empty(applied: applied)
             } catch  where JournalThread.passes(error) {
-                // There is no room for an empty segment, so the next opening reads the full one; nothing else changes.
+                // There is no space for an empty segment. The only effect is that the next start reads the full one.
             }
         }
     }
@@ -178,7 +180,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         _ = monitor.wait(milliseconds: retryMilliseconds) { $0.isStopping || $0.released != nil ? () : nil }
     }
 
-    /// Retries after the disk was full. Segments whose entries the backend has by now provide space without the disk.
+    /// Retries after the disk was full. Segments whose entries have since been flushed can be reused, which needs no
+    /// free disk space.
     private func writeAgain() -> WorkerStep {
         let (isStopping, released) = monitor.look { ($0.isStopping, $0.released.take()) }
         if isStopping { return end() }

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// The size of a storage, and the limits within which it stays.
+/// The storage's size, and the limits that bound it.
 extension NodeStorage {
     /// The estimated memory of all changes that the backend lacks.
     public var overlayBytes: Int { view.overlayBytes }
@@ -16,12 +16,11 @@ extension NodeStorage {
     /// Whether peers' records should wait, too: at twice the clients' limit, in memory or in the journal's queue.
     public var isFarOverLimit: Bool { isOver(2 * settings.overlayLimitBytes) }
 
-    /// Whether the backend accepts nothing at the moment and the overlay has no more room: other nodes should lead
-    /// then.
+    /// Whether the backend currently accepts nothing and the overlay is full. Other nodes should then lead.
     public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
 
-    /// Whether a batch found damage in the backend. Intact records can be read, but no writes may be accepted: the
-    /// remedy is an empty folder, and entries that are only in the journal would be lost with the old one.
+    /// Whether a batch found corruption in the backend. Intact records can be read, but no writes may be accepted: the
+    /// remedy is an empty data directory, and entries that are only in the journal would be lost with the old one.
     public var isDamaged: Bool { degradations.flushFailure == .damaged }
 
     /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
@@ -38,7 +37,7 @@ extension NodeStorage {
     /// See `Reserves.standardUnit`.
     package var reserveUnit: Int { folder.ballast.pieceBytes }
 
-    /// The state of the disk, which takes no lock to find.
+    /// The state of the disk. Reading it takes no lock.
     package var diskCondition: SpacePolicy.Disk {
         if isDamaged { return .corrupt }
         guard let code = degradation?.code, code == .full || code == .readOnly else { return .writable }
@@ -84,7 +83,7 @@ extension NodeStorage {
         Reserves.disk(configured: settings.reserveBytes, volume: folder.ballast.space?.volume ?? 0)
     }
 
-    /// Updates the figures of `freeSpace`, which are otherwise a second or two old. Makes one system call.
+    /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
     package func measureFreeSpace() { folder.ballast.measureFreeSpace() }
 
     /// Makes the disk count as full for a few seconds, because a peer's write does not fit.
@@ -111,9 +110,9 @@ extension NodeStorage {
         view.overlayBytes > limit || view.journalBytes / 4 > limit
     }
 
-    /// The storage's figures. O(1) except for the first call, which measures the backend. Later calls return the
-    /// backend's last figures, and request new ones from the flusher's thread if a second or more has passed since the
-    /// last request.
+    /// The storage's statistics. O(1) except for the first call, which measures the backend. Later calls return the
+    /// backend's last statistics, and request new ones from the flusher's thread if a second or more has passed since
+    /// the last request.
     /// - Throws: the backend's errors.
     public func statistics() throws(StorageError) -> StorageStatistics {
         let figures = journal.figures
@@ -144,8 +143,8 @@ extension NodeStorage {
         if bytes < diskReserve { degradations.noteRoom(bytes, reserve: diskReserve) }
     }
 
-    /// Reusable space inside the engine's files counts as free: writes that fit into it need nothing from the disk, and
-    /// it is the only space that deletes free.
+    /// Reusable space inside the backend's files counts as free: writes that fit into it need nothing from the disk,
+    /// and it is the only space that deletes free.
     private func noteRoom(_ figures: BackendStatistics) {
         reusableBytes = Int(clamping: figures.bytesReusable)
         let bytes = figures.bytesFree + figures.bytesReusable

@@ -1,8 +1,8 @@
 import KVProtocols
 
 extension NodeStorage {
-    /// Handles an event of one of the threads; called on the core's thread. Late events of a stopped storage are
-    /// ignored.
+    /// Handles an event from one of the storage's threads. Called on the core's thread. Events that arrive after the
+    /// storage has stopped are ignored.
     public func handle(_ event: StorageEvent) {
         guard !isStopped else { return }
         switch event {
@@ -11,7 +11,7 @@ extension NodeStorage {
             durable = position
             journal.pace()
             startPendingJob()
-            // Between two of many deletes this may be the only moment at which they can join a flush that lacks disk
+            // During a stream of deletes, this may be the only moment at which they can join a flush that lacks disk
             // space.
             if degradations.flushFailure != nil { startFlushIfDue() }
         case .flushed(let position):
@@ -26,18 +26,18 @@ extension NodeStorage {
         case .flushFailed(let error):
             degradations.noteFlush(error)
         case .damagedState(let partition, _):
-            // The next start would fail because of it. The state in memory is valid: it was verified when it was read,
-            // or created here.
+            // The stored state is rewritten, because the next start would fail on it. The state in memory is valid: it
+            // was verified when it was read, or was created by this process.
             save(partition, state(of: partition))
             do {
                 if let register = try register(of: partition) { save(partition, register) }
             } catch {
-                // It was damaged when the folder was opened: the leader sends another one.
+                // The transaction record was already corrupt at startup. The leader sends another one.
             }
         case .prefetched:
             view.prefetcher.collect()
         case .damaged, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
-            break  // what follows from it is the core's business
+            break  // the core handles these events
         }
     }
 
@@ -52,10 +52,12 @@ extension NodeStorage {
         view.prefetcher.tick(now: now)
     }
 
-    /// Starts a flush if the flusher is free and either the oldest change has waited long enough or there are many. The
-    /// flusher rests for a multiple of its work, between batches and afterwards (`FlushPacing`). So a slow engine gets
-    /// more changes at a time, which share pages and replace earlier changes of the same key, and leaves most of the
-    /// time to the journal and to clients.
+    /// Starts a flush if the flusher is idle, and either the oldest change has waited long enough or there are many
+    /// changes.
+    ///
+    /// The flusher pauses for a multiple of its working time, between batches and afterwards (`FlushPacing`). A slow
+    /// backend therefore gets more changes at a time, which share pages and replace earlier changes of the same key. It
+    /// also leaves most of the time to the journal and to clients.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
         let isStuck = takeBackStuckFlush()
@@ -66,7 +68,7 @@ extension NodeStorage {
             if isMuch {
                 flusher.hurry(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
             } else if schedule.isQuiet {
-                // Nobody is waiting for the journal, so the disk need not be kept free.
+                // No client is waiting for the journal, so the disk need not be kept free for it.
                 flusher.hurry(.high)
             }
             return
@@ -82,9 +84,9 @@ extension NodeStorage {
         startPendingJob()
     }
 
-    /// Merges a flush that found the disk full with later changes, as deletes among them free space. Only when
-    /// everything is in the journal; the merged flush then begins at once, because the journal may need a segment that
-    /// only a flush can release.
+    /// Merges a flush that found the disk full with later changes, because deletes among them free space. This happens
+    /// only when all changes are durable in the journal. The merged flush then begins immediately, because the journal
+    /// may need a segment that only a flush can release.
     /// - Returns: whether there was such a flush.
     private func takeBackStuckFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
@@ -112,7 +114,7 @@ extension NodeStorage {
                 position: appended, folder: folder.identity, seed: settings.seed, partitions: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
         manifest.update(generation.touched, from: view, position: appended)
-        // An older version would flush without updating the manifest.
+        // Below this level, an older release could flush without updating the manifest.
         if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerParts = view.registerParts
         for (partition, register) in generation.registers {

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// What is stored, as it was last written: durable or not yet.
+/// Reads return the latest writes, whether or not they are durable yet.
 extension NodeStorage {
     /// The partition's durable state, including staged changes. O(1).
     public func state(of partition: PartitionID) -> PartitionState {
@@ -11,7 +11,7 @@ extension NodeStorage {
     /// if the backend has lost or changed some. O(1).
     public func digest(of partition: PartitionID) -> PartitionDigest { view.digests[Int(partition.rawValue)] }
 
-    /// Replaces the digest by that of the records that are left, which erases the evidence of a loss. Durable with the
+    /// Replaces the digest with that of the remaining records, which erases the evidence of a loss. Durable with the
     /// next flush. O(keys of the partition).
     /// - Throws: the backend's errors; the digest is then unchanged.
     public func recomputeDigest(of partition: PartitionID) throws(StorageError) {

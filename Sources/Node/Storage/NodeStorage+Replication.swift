@@ -13,8 +13,8 @@ extension NodeStorage {
     /// The highest version ever put into the partition, even if its record is gone. O(1).
     public func newest(of partition: PartitionID) -> Version { view.newest[Int(partition.rawValue)] }
 
-    /// The partition's register as last saved; `nil` when it never had one. O(1).
-    /// - Throws: `.damaged` until another one is saved.
+    /// The partition's transaction record as last saved; `nil` if it never had one. O(1).
+    /// - Throws: `.damaged` if it is corrupt, until another one is saved.
     public func register(of partition: PartitionID) throws(StorageError) -> Register? {
         try view.register(of: partition)
     }
@@ -22,9 +22,9 @@ extension NodeStorage {
     /// Whether a page of a scan costs O(examined keys), not O(keys of the partition).
     public var scansInOrder: Bool { backend.capabilities.orderedScan }
 
-    /// The keys of the partition whose current state the backend may lack, each once, with the version that `read`
-    /// returns, `nil` for none; in no order. After a start these are the ones from the journal. O(overlaid keys of the
-    /// partition).
+    /// The keys of the partition whose current state the backend may lack, unordered and each once. Each has the
+    /// version that `read` returns, or `nil` for none. After a start, these are the keys from the journal. O(overlaid
+    /// keys of the partition).
     public func overlaid(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
         let index = Int(partition.rawValue)
         let active = view.active.partitions[index]

@@ -1,7 +1,7 @@
 import KVProtocols
 import Synchronization
 
-/// Whether the flusher may be working, for other threads.
+/// Signals to other threads whether the flusher may be working.
 final class FlushSign: Sendable {
     private let isUp: Atomic<Bool>
 

@@ -6,10 +6,11 @@ extension NodeStorage {
 
     // MARK: Staging
 
-    /// Stores the record, whatever was there before.
+    /// Stores the record, regardless of the key's existing record.
     ///
-    /// `replacing` is the key's `version`, which keeps the digest right. If that throws `.damaged`, pass the version if
-    /// it is known from elsewhere, else `.zero`: the digest then shows that a record was lost. O(record).
+    /// `replacing` is the result of `version` for the key, which keeps the digest correct. If `version` throws
+    /// `.damaged`, pass the version if it is known from elsewhere. Otherwise pass `.zero`; the digest then shows that a
+    /// record was lost. O(record).
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
@@ -44,7 +45,7 @@ extension NodeStorage {
         stage { $0.append(state: state, of: partition) }
     }
 
-    /// Stores the partition's register in place of the one before. O(its length).
+    /// Stores the partition's transaction record, replacing the previous one. O(its length).
     public func save(_ partition: PartitionID, _ register: Register) {
         view.save(partition, register)
         let before: Int = stagedBytes
@@ -52,18 +53,18 @@ extension NodeStorage {
         unapplied.noteSaved(register, length: stagedBytes - before, in: partition, newest: newest(of: partition))
     }
 
-    /// Removes every record, the digest, the register and the state of the partition; data saved afterwards stays.
-    /// O(overlaid keys of the partition).
+    /// Removes every record, the digest, the transaction record and the state of the partition. Data saved afterwards
+    /// is kept. O(overlaid keys of the partition).
     public func wipe(_ partition: PartitionID) {
         view.wipe(partition)
         stage { $0.append(wipe: partition) }
         unapplied.forget(partition)
     }
 
-    /// Removes every record, the digest and the register of the partition and stores `state`, atomically: promises must
-    /// outlive the records.
+    /// Atomically removes every record, the digest and the transaction record of the partition, and stores `state`,
+    /// because promises must outlive the records.
     public func wipe(_ partition: PartitionID, keeping state: PartitionState) {
-        // After a crash a frame is there as a whole or not at all, and two entries always fit into a new one.
+        // A frame survives a crash completely or not at all, and two entries always fit into a new one.
         if !frame.isEmpty { sealFrame() }
         wipe(partition)
         save(partition, state)
@@ -79,8 +80,8 @@ extension NodeStorage {
         stage { $0.append(node: name, bytes) }
     }
 
-    /// Passes the staged entries to the journal's thread, where all that wait become one write and one sync. Cheap when
-    /// nothing is staged.
+    /// Passes the staged entries to the journal's thread, where all waiting entries share one write and one sync. Cheap
+    /// if nothing is staged.
     public func commit() {
         if !frame.isEmpty { sealed.append(frame) }
         if !sealed.isEmpty {
@@ -95,7 +96,7 @@ extension NodeStorage {
     private func stage(_ append: (JournalFrame) -> Int) {
         if view.active.journalBytes == 0 { schedule.noteFirstChange(after: appended) }
         appended += 1
-        // After a failure nothing becomes durable any more, so keeping the bytes would only take memory.
+        // After a failure nothing becomes durable, so keeping the bytes would only use memory.
         guard failure == nil, !isStopped else { return }
         let length: Int = append(frame)
         view.active.journalBytes += length

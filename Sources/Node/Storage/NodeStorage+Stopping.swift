@@ -1,10 +1,10 @@
 public import KVProtocols
 
 extension NodeStorage {
-    /// Stops cleanly: makes staged entries durable, writes everything to the backend, empties the journal, ends the
-    /// threads, closes the backend and releases the folder. Blocks until that is done; afterwards only `failure` and
-    /// the positions may be read. Further calls do nothing.
-    /// - Throws: the first error, after releasing everything nevertheless. Then the journal keeps what the backend
+    /// Stops cleanly: makes staged entries durable, flushes everything to the backend, empties the journal, stops the
+    /// threads, closes the backend and releases the data directory. Blocks until that is done. Afterwards, only
+    /// `failure` and the positions may be read. Further calls do nothing.
+    /// - Throws: the first error, after still releasing everything. The journal then keeps the entries that the backend
     ///   lacks, and entries that were never acknowledged (`durable`) may be lost.
     public func stop() throws(StorageError) {
         guard !isStopped else { return }
@@ -27,8 +27,8 @@ extension NodeStorage {
         if let first { throw first }
     }
 
-    /// Ends the threads and leaves everything as a crash would: durable entries stay durable. For tests, and for a
-    /// storage that nobody stopped.
+    /// Stops the threads and leaves everything as a crash would: durable entries stay durable. For tests, and for a
+    /// storage that is deinitialized without `stop`.
     func abandon() {
         guard !isStopped else { return }
         isStopped = true

@@ -1,17 +1,18 @@
 public import KVProtocols
 
-/// A node's store: a journal in front, an overlay in memory, a backend behind.
+/// A node's storage: a journal (write-ahead log) and an overlay (write buffer in memory) in front of a backend.
 ///
 /// **Threads:** it is confined to the thread of the node's core. The threads of the journal, the flusher and the scrub
-/// report through `notify`, which must not block; the core calls `handle` with each event, in the order of each thread.
+/// report through `notify`, which must not block. The core calls `handle` with each event, preserving the order of each
+/// thread's events.
 ///
-/// **Visibility:** every later read sees a staged change at once.
+/// **Visibility:** a staged change is immediately visible to every later read.
 ///
 /// **Durability:** an entry is durable once `durable` has reached the value that `appended` had after staging it.
 /// Entries become durable in the order in which they were staged, and exactly a prefix of them, at least up to
 /// `durable`, survives a crash.
 ///
-/// **Cost:** staging and reads of overlaid keys are look-ups in memory; other reads cost as much as the backend's.
+/// **Cost:** staging and reads of overlaid keys are lookups in memory; other reads cost as much as the backend's.
 ///
 /// **Bounds:** the caller stops staging for clients while `isOverLimit` is true.
 public final class NodeStorage {
@@ -26,21 +27,22 @@ public final class NodeStorage {
         public var overlayLimitBytes: Int
         /// How long the first change waits for others before a flush, in milliseconds.
         public var flushDelayMilliseconds: UInt64
-        /// The maximum number of operations per backend batch (related metadata may be added). With many keys each
+        /// The maximum number of operations per backend batch (related metadata may be added). With many keys, each
         /// operation changes a different page, and the journal's next sync waits until the disk has written them all.
-        /// lmdb also keeps memory for as many pages as any batch has changed.
+        /// LMDB also keeps memory for as many pages as any batch has changed.
         public var flushOperations: Int
         /// The maximum number of key and value bytes per backend batch, unless a single record is larger: the journal
         /// waits for these, too.
         public var flushBytes: Int
         /// How long the journal and the flusher wait before they try a full disk again, in milliseconds.
         public var retryMilliseconds: Int
-        /// How much of the backend the scrub reads, in bytes per second; each record counts 8 KiB more than its size.
-        /// 0: no scrub.
+        /// The scrub's read rate, in bytes per second. Each record counts as 8 KiB more than its size. 0 disables the
+        /// scrub.
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
-        /// Free bytes of the disk under the folder below which `isDiskLow` is true. 0: never. See `Reserves.disk`.
+        /// The free bytes on the data directory's disk below which `isDiskLow` is true. 0 disables this check. See
+        /// `Reserves.disk`.
         public var reserveBytes: Int
         package var reserves = Reserves.largest
 
@@ -73,11 +75,11 @@ public final class NodeStorage {
     let scrub: ScrubThread?
     /// Set at the end of `init`.
     let expiry: ExpirySearch?
-    /// Set from before a flush until after it, and while the backend has only a part of one, after a crash.
+    /// Set for the whole duration of a flush, and after a crash while the backend has only part of one.
     let flushSign: FlushSign
     var isScrubPaused = false
 
-    /// Frames that are complete but not yet submitted, and the one that takes entries.
+    /// Frames that are complete but not yet submitted, and the frame to which entries are appended.
     var sealed: [JournalFrame] = []
     var frame: JournalFrame
     /// The size of the entries that were staged since the storage was opened.
@@ -86,20 +88,22 @@ public final class NodeStorage {
     /// A backend with atomic batches keeps its records in a few files. Any other may need an inode for each.
     let usesFilePerRecord: Bool
 
-    /// Position of the last staged entry. Counts entries; only grows over the life of the folder, also across restarts.
+    /// The position of the last staged entry. It counts entries, and only grows over the life of the data directory,
+    /// even across restarts.
     public internal(set) var appended: UInt64
-    /// Every entry up to here is on the disk.
+    /// Every entry up to this position is on disk.
     public internal(set) var durable: UInt64
-    /// Why nothing becomes durable any more, if there was a failure: the node acknowledges nothing until it is
+    /// The failure after which entries no longer become durable, if any. The node then acknowledges nothing until it is
     /// restarted.
     public internal(set) var failure: StorageError?
-    /// Why the disk doesn't accept writes, if so: the node is degraded, its data is safe, and it recovers by itself.
+    /// The reason why the disk does not accept writes, if any. The node is then degraded, but its data is safe and it
+    /// recovers automatically.
     public var degradation: StorageError? {
         let isShort: Bool = folder.ballast.isShort
         assert(degradations.hasReason == (degradations.reason(isBallastShort: false) != nil))
         return isShort || degradations.hasReason ? degradations.reason(isBallastShort: isShort) : nil
     }
-    /// The reason, when the engine does not return from a call: no event reports that.
+    /// The error while the backend hangs in a call. No event reports that.
     public var hang: StorageError? { degradations.hangDegradation }
     var degradations: Degradation
     /// The free bytes inside the backend's files, as of the last `statistics`.
@@ -109,9 +113,9 @@ public final class NodeStorage {
     var backlogWithSpace = 0
     /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
-    /// Whether the disk is full or has less free than `Settings.reserveBytes`, while the journal still accepts entries.
-    /// Writes that add data should be refused then, so that deletes and repairs have room. As of the last `statistics`;
-    /// ends when a quarter more is free.
+    /// Whether the disk is full or has less free space than `Settings.reserveBytes`, while the journal still accepts
+    /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. Updated by
+    /// `statistics`; it ends when a quarter more than the reserve is free.
     public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: folder.ballast.isShort) }
 
     /// The position up to which the backend has everything.
@@ -121,21 +125,21 @@ public final class NodeStorage {
     var schedule: FlushSchedule
     package var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
     var isStopped = false
-    /// The level that the folder was raised to since it was opened.
+    /// The level to which the data directory has been raised since it was opened.
     var raisedLevel: Int?
-    /// The partitions of which the engine had lost something when it was opened, or had it as it was before.
+    /// The partitions in which the backend had lost or reverted data when it was opened.
     public let changedPartitions: [PartitionID]
     /// As of the last flush that began.
     var manifest: StorageManifest
 
-    /// Opens the storage in `folder`: reads the backend's metadata and replays the journal. The backend was opened in
-    /// the same folder and belongs to this storage from here on.
+    /// Opens the storage in `folder`: reads the backend's metadata and replays the journal. The backend must have been
+    /// opened in the same directory, and belongs to this storage from now on.
     ///
     /// Cost: O(entries that the backend lacks); after a crash during a flush also O(keys) of the partitions that it
     /// touched.
-    /// - Throws: `.damaged` when acknowledged entries may be missing, `.foreign` when backend, journal and `partitions`
-    ///   don't belong together, `.full` when there is no room for the journal, or the backend's errors. Then the caller
-    ///   still has to close backend and folder.
+    /// - Throws: `.damaged` if acknowledged entries may be missing, `.foreign` if the backend, the journal and
+    ///   `partitions` do not belong together, `.full` if there is no space for the journal, or the backend's errors.
+    ///   The caller then still has to close `backend` and `folder`.
     public convenience init(
         folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings,
         notify: @escaping @Sendable (StorageEvent) -> Void
@@ -218,7 +222,7 @@ public final class NodeStorage {
     }
 
     deinit {
-        // If the storage was not stopped, the journal keeps what the backend lacks, as after a crash.
+        // If the storage was not stopped, the journal keeps the entries that the backend lacks, as after a crash.
         if !isStopped { abandon() }
     }
 }

@@ -14,8 +14,8 @@ struct OverlayKey: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { key.hash(into: &hasher) }
     func _rawHashValue(seed: Int) -> Int { key._rawHashValue(seed: seed) }
 
-    /// The eight bytes after the first `start` as a number, padded with zeros: numbers that differ have the order of
-    /// their keys, if these share the first `start` bytes.
+    /// The eight bytes after the first `start` as an integer, padded with zeros. For keys that share the first `start`
+    /// bytes, integers that differ are in the same order as the keys.
     func number(from start: Int) -> UInt64 {
         key.bytes.withUnsafeBytes { bytes in
             if bytes.count >= start + 8 {
@@ -41,7 +41,7 @@ struct OverlayKey: Hashable, Sendable {
         }
     }
 
-    /// Negative, zero or positive as `left` comes before, with or after `right`.
+    /// Negative, zero or positive if `left` sorts before, equal to or after `right`.
     static func compare(_ left: Key, _ right: Key) -> Int {
         left.bytes.withUnsafeBytes { left in
             right.bytes.withUnsafeBytes { right in
@@ -131,7 +131,7 @@ struct OverlayGeneration: Sendable {
     private(set) var expiring: [Int: UInt64] = [:]
     /// The partitions' states that changed.
     private(set) var states: [Int: PartitionState] = [:]
-    /// The partitions' registers that changed.
+    /// The partitions' transaction records that changed.
     private(set) var registers: [Int: Register] = [:]
     var node: [String: [UInt8]?] = [:]
     /// The number of entries in all partitions.
@@ -201,7 +201,7 @@ struct OverlayGeneration: Sendable {
         journalBytes += newer.journalBytes
     }
 
-    /// Includes the state and digest of the partition in the next flush, even if they don't change before.
+    /// Includes the partition's state and digest in the next flush, even if they do not change before then.
     mutating func touch(_ partition: Int) {
         guard !partitions[partition].isTouched else { return }
         partitions[partition].isTouched = true

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The binary form of `PartitionState`, little-endian, as the journal and the backend's metadata keep it:
+/// The binary form of `PartitionState`, little-endian, as stored in the journal and the backend's metadata:
 ///
 ///     u8 format (1 or 2) | u64 membership epoch | members | u8 whether previous follows | previous | joined
 ///     | u64 promised counter | u32 promised node | u64 purge epoch
@@ -8,8 +8,8 @@ import KVProtocols
 /// where a list of nodes is u16 count, then u32 each, and `joined` is u16 count, then u32 node and u64 epoch each.
 ///
 /// Format 2 ends with the quorum sizes of the membership, one byte each: write and read of the members, then of the
-/// previous ones, 0 where there are none. Only states with such sizes use it, so that programs of level 5 can read the
-/// others.
+/// previous ones, 0 where there are none. Only states with such sizes use it, so that binaries of level 5 can read all
+/// other states.
 enum PartitionStateCodec {
     private static let unsized: UInt8 = 1
     private static let sized: UInt8 = 2

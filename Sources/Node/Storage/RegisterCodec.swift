@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// A partition's register in the journal and in the engine (little-endian): u8 format (1), version, u32 entries. An
-/// entry has u32 expectations (u16 key length, key, version) and u32 writes (u16 key length, key, record header,
-/// value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
+/// The encoding of a partition's transaction record in the journal and in the backend (little-endian): u8 format (1),
+/// version, u32 entries. An entry has u32 expectations (u16 key length, key, version) and u32 writes (u16 key length,
+/// key, record header, value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
 enum RegisterCodec {
     private static let format: UInt8 = 1
     /// The length of the shortest expectation, and of the shortest write.
@@ -40,7 +40,7 @@ enum RegisterCodec {
         }
     }
 
-    /// `nil` when the bytes are not exactly one register, or a record does not match its checksum.
+    /// `nil` if the bytes are not exactly one transaction record, or a record does not match its checksum.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> Register? {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt8.self) == format, let version = version(&reader),
@@ -68,8 +68,8 @@ enum RegisterCodec {
         return KeyRecord(key: key, record: record)
     }
 
-    /// - Parameter length: the least that an element takes, so that no count asks for more memory than the bytes
-    ///   justify.
+    /// - Parameter length: the minimum size of an element, so that a count cannot allocate more memory than the
+    ///   remaining bytes justify.
     private static func list<Element>(
         _ reader: inout ByteReader, of length: Int, _ element: (inout ByteReader) -> Element?
     ) -> [Element]? {

@@ -1,4 +1,4 @@
-/// The progress of the scrub of a node's backend, and its findings since the folder was opened.
+/// The progress of the scrub of a node's backend, and its findings since the data directory was opened.
 public struct ScrubFigures: Hashable, Sendable {
     /// The number of records read and verified, tombstones included.
     public var records: UInt64 = 0
@@ -6,7 +6,7 @@ public struct ScrubFigures: Hashable, Sendable {
     public var bytes: UInt64 = 0
     /// The number of records that failed verification twice; one that is not repaired counts again in the next pass.
     public var damaged: UInt64 = 0
-    /// The number of partitions with an unreadable part, whose keys are unknown, too; counted in every pass.
+    /// The number of partitions with a part in which not even the keys can be read. Counted again in every pass.
     public var unreadable: UInt64 = 0
     /// The number of completed passes over the whole backend.
     public var passes: UInt64 = 0

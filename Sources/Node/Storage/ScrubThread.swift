@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Runs a node's `Scrubber` on a thread of its own, beside the flusher's.
+/// Runs a node's `Scrubber` on a dedicated thread, separate from the flusher's.
 ///
-/// Its rate of reading keeps its priority low, not the system's scheduler: a thread that seldom gets a processor would
-/// hold the backend's locks while it waits for one.
+/// Its priority is kept low by its rate limit, not by the operating system's scheduler: a thread that seldom gets a CPU
+/// would hold the backend's locks while it waits for one.
 ///
-/// `@unchecked Sendable`: only the thread that takes the steps touches `scrubber`, `delay` and `hasEnded`; `thread` is
+/// `@unchecked Sendable`: only the thread that runs the steps touches `scrubber`, `delay` and `hasEnded`; `thread` is
 /// set before `init` returns; all other mutable state is behind the monitor.
 final class ScrubThread: StorageWorker, @unchecked Sendable {
     private struct State {
@@ -20,7 +20,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     /// How long until the next step, in milliseconds.
     private var delay: UInt64 = 0
     private var hasEnded = false
-    /// `nil` when the caller takes the steps.
+    /// `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -33,7 +33,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
         if driver == .threads { thread = try WorkerThread("kv-scrub") { [self] in run() } }
     }
 
-    /// The figures as of the last step.
+    /// The statistics as of the last step.
     var figures: ScrubFigures { monitor.look { $0.figures } }
 
     /// Pauses reading after the current page, or resumes it.
@@ -41,7 +41,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
         monitor.update { $0.isPaused = isPaused }
     }
 
-    /// Ends the thread after the current page. Repeating it is harmless.
+    /// Stops the thread after the current page. Repeating the call is harmless.
     func finish() {
         monitor.update { $0.isStopping = true }
         if let thread { thread.join() } else { run() }

@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// Reads every record of the backend, page after page, pass after pass, at a limited rate.
+/// Repeatedly reads every record of the backend, one page at a time and at a limited rate.
 ///
-/// Otherwise a flipped bit in a record that no client reads would stay until the other copies are lost too, and a
-/// record missing from the disk would seem never to have existed. The scrubber changes nothing: it reports damage, and
-/// the node's core arranges the repair. The caller supplies the clock. The backend is only read, which any thread may
-/// do while the flusher applies.
+/// Otherwise a flipped bit in a record that no client reads would remain until the other replicas are lost too, and a
+/// record missing from the disk would seem never to have existed. The scrubber changes nothing: it reports corruption,
+/// and the node's core arranges the repair. The caller supplies the clock. The backend is only read, which any thread
+/// may do while the flusher applies batches.
 struct Scrubber {
     struct Limits: Sendable {
-        /// More than 0.
+        /// Must be greater than 0.
         var bytesPerSecond: Int
         /// The minimum time from the beginning of one pass to the next, in milliseconds.
         var passMilliseconds: UInt64
@@ -22,8 +22,8 @@ struct Scrubber {
         case ended
     }
 
-    /// The cost of reading one record in addition to its bytes: about as many as a disk could have read instead. Limits
-    /// the records per second.
+    /// The cost of reading one record, in addition to its size: about as many bytes as a disk could have read in that
+    /// time. It limits the records per second.
     static let recordCost = 8 << 10
     private static let largestPage = 64
     private static let retryMilliseconds: UInt64 = 1_000
@@ -46,15 +46,15 @@ struct Scrubber {
     private var singles = 0
     /// The average cost of a record on the last page.
     private var meanCost = Scrubber.recordCost
-    /// The time from which on the rate limit allows further reading.
+    /// The earliest time at which the rate limit allows further reading.
     private var readyAt: UInt64 = 0
     private var passSince: UInt64?
     private var atPassStart = ScrubFigures()
     private(set) var figures = ScrubFigures()
 
     /// - Parameters:
-    ///   - first: the partition at which the first pass begins. A process that is often restarted begins elsewhere each
-    ///     time, so that no partition is always left out.
+    ///   - first: the partition at which the first pass begins. It differs for each start, so that frequent restarts do
+    ///     not always leave out the same partition.
     ///   - seed: the key of the digests' hash.
     ///   - isFlushing: whether the backend may have records without their updated digest, or the other way round.
     init(
@@ -93,7 +93,7 @@ struct Scrubber {
             return .worked
         } catch {
             guard error.isTemporary else { return .ended }
-            // An unavailable store says nothing about its data, so the partition is read again later.
+            // An unavailable store is not evidence of corruption, so the partition is read again later.
             (hasBegun, after, singles) = (false, nil, 0)
             readyAt = now + Scrubber.retryMilliseconds
             return .wait(Scrubber.retryMilliseconds)
@@ -118,7 +118,7 @@ struct Scrubber {
             page = try backend.scan(ScanRequest(partition: id, after: after, limit: limit))
         } catch {
             try throwIfOver(error)
-            // Only reading the entries one by one shows which key is damaged.
+            // Only reading the entries one by one shows which key is corrupt.
             singles = limit
             return 0
         }
@@ -160,7 +160,7 @@ struct Scrubber {
             page = try backend.scan(ScanRequest(partition: id, after: after, limit: 1, values: false))
         } catch {
             try throwIfOver(error)
-            // Not even the keys can be read, so the scrub can't continue after this place.
+            // Not even the keys can be read, so the scrub cannot continue past this position.
             figures.unreadable += 1
             report(.unreadable(id, error))
             digest = nil
@@ -177,8 +177,8 @@ struct Scrubber {
         return cost
     }
 
-    /// Reads a single record. One that failed as part of a page may have been replaced or purged since; one that fails
-    /// here as well is damaged.
+    /// Reads a single record. One that failed as part of a page may have been replaced or purged since. One that also
+    /// fails here is corrupt.
     private mutating func verify(_ key: Key) throws(StorageError) -> Record? {
         do throws(StorageError) {
             return try backend.read(id, key)
@@ -218,7 +218,7 @@ struct Scrubber {
         stored = try storedDigest()
     }
 
-    /// An unreadable digest is recomputed when the folder is opened.
+    /// An unreadable digest is recomputed when the data directory is opened.
     private mutating func storedDigest() throws(StorageError) -> [UInt8]? {
         do throws(StorageError) {
             return try backend.metadata(.partition(id), StorageCheckpoint.digestName)

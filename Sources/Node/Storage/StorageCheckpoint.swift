@@ -1,9 +1,10 @@
 import KVProtocols
 
-/// The backend's record of its own completeness, in its metadata; written as the last operation of every flush.
+/// Records in the backend's metadata how much of the journal the backend contains. It is written as the last operation
+/// of every flush.
 ///
 /// 33 bytes, little-endian: u8 format (1), u64 position up to which the backend has every entry of the journal, u64
-/// folder id, u64 digest seed, u32 partitions, u32 reserved. `StoreOwnership` reads the folder id too.
+/// directory id, u64 digest seed, u32 partitions, u32 reserved. `StoreOwnership` reads the directory id too.
 struct StorageCheckpoint: Hashable, Sendable {
     /// The name in the node's metadata. Names with the storage's prefix are reserved.
     static let name = StoreOwnership.checkpointName

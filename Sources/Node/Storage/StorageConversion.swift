@@ -1,15 +1,15 @@
 public import KVProtocols
 
-/// Copies a stopped node's data into another folder and another engine, unchanged: records with their versions,
-/// tombstones, promises, identity, the journal's position. The node that opens the new folder continues where it
+/// Copies a stopped node's data, unchanged, into another directory and another backend: records with their versions,
+/// tombstones, promises, identity and the journal's position. The node that opens the new directory continues where it
 /// stopped.
 ///
-/// Blocking code for one thread. After an interruption at any moment, another call with the same places continues after
-/// the last durable batch. The old folder is only read until everything is in the new one and compared. Then it is
-/// marked as converted and can't be opened any more, because two nodes with one identity could revoke each other's
-/// promises.
+/// Blocking code for one thread. After an interruption at any moment, another call with the same source and target
+/// continues after the last durable batch. The old directory is only read until everything has been copied and
+/// compared. It is then marked as converted and can no longer be opened, because two nodes with one identity could
+/// revoke each other's promises.
 public struct StorageConversion {
-    /// A folder and how to open the engine in it.
+    /// A data directory, and how to open the backend in it.
     public struct Place {
         public var path: String
         public var type: String
@@ -24,7 +24,7 @@ public struct StorageConversion {
         }
     }
 
-    /// The progress. `total` is the engine's own estimate.
+    /// The progress of a conversion. `total` is the backend's own estimate.
     public struct Progress: Hashable, Sendable {
         public enum Stage: String, Hashable, Sendable { case copying, comparing }
 
@@ -40,8 +40,9 @@ public struct StorageConversion {
         public var bytes: UInt64
         /// Whether an interrupted conversion was resumed.
         public var wasResumed: Bool
-        /// The number of partitions whose records did not match the old folder's digest: some were missing from its
-        /// disk, or had reappeared. The new folder has the digest of the actual records.
+        /// The number of partitions whose records did not match the old directory's digest: some were missing from its
+        /// disk, or had reappeared. The new directory keeps that digest as evidence. Only an unreadable digest is
+        /// replaced with that of the actual records.
         public var inconsistentPartitions = 0
     }
 
@@ -51,11 +52,11 @@ public struct StorageConversion {
     private let partitions: Int
     private let disk: any StorageDisk
     private let limits: FlushJob.Limits
-    /// Copies what else the node needs from the old directory. It runs before that directory is retired, and again if
-    /// the conversion is resumed.
+    /// Copies any other files that the node needs from the old directory. It runs before that directory is retired, and
+    /// again if the conversion is resumed.
     package var copyOtherFiles: () throws(StorageError) -> Void = {}
 
-    /// - Parameter partitions: the number in the cluster, for which the folder was made.
+    /// - Parameter partitions: the cluster's number of partitions, with which the data directory was created.
     public init(from source: Place, to target: Place, partitions: Int) {
         self.init(from: source, to: target, partitions: partitions, disk: SystemDisk())
     }
@@ -71,14 +72,15 @@ public struct StorageConversion {
         self.limits = limits
     }
 
-    /// Converts the data; see the type. Cost: every record is read twice and written once, in batches of up to 16 MiB.
+    /// Converts the data; see `StorageConversion`. Cost: every record is read twice and written once, in batches of up
+    /// to 16 MiB.
     /// - Parameters:
-    ///   - nodeNames: the names of the node's metadata; those of the storage's own are known.
-    ///   - report: called now and then, from this thread.
-    /// - Throws: `.inUse` while a node runs on either folder, `.foreign` when the new one holds something else or the
-    ///   content of either is half set aside, `.unsupported` when the new engine is not durable, `.damaged` when a
-    ///   record fails verification (the cluster replaces it from other replicas: start the node, wait for a scrub) or
-    ///   when the new folder reads back differently, and the engines' errors.
+    ///   - nodeNames: the names of the node's metadata, apart from the storage's own, which are known.
+    ///   - report: called periodically, on this thread.
+    /// - Throws: `.inUse` while a node runs in either directory; `.foreign` if the new one holds something else, or
+    ///   either is partly moved aside; `.unsupported` if the new backend is not durable; `.damaged` if a record fails
+    ///   verification (the cluster replaces it from other replicas: start the node and wait for a scrub), or the new
+    ///   directory reads back differently; and the backends' errors.
     public func run(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
@@ -96,7 +98,7 @@ public struct StorageConversion {
         return summary
     }
 
-    /// Returns with the new folder's lock, so that no other process can use it before it has its marker.
+    /// Returns with the new directory's lock held, so that no other process can use it before it has its marker.
     private func convert(
         _ old: any StorageBackend, _ folder: DataFolder,
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
@@ -135,13 +137,14 @@ public struct StorageConversion {
         do throws(StorageError) {
             new = try target.open(partitions)
         } catch {
-            // The folder may serve another engine. The reason why this one doesn't open is the error to report.
+            // The directory remains usable for another backend. The error to report is the reason why this one does not
+            // open.
             if !isResumed { do { try DataFolder.abandonConversion(into: target.path, disk) } catch {} }
             throw error
         }
         guard new.capabilities.durable else {
             try new.close()
-            // Nothing was written for it, and the folder may serve another engine.
+            // Nothing was written for this backend, so the directory remains usable for another one.
             try DataFolder.abandonConversion(into: target.path, disk)
             throw StorageError(
                 .unsupported,
@@ -168,13 +171,13 @@ public struct StorageConversion {
         return new
     }
 
-    /// Completes a conversion that was interrupted after the old folder was given up, when nothing is left to copy. The
-    /// marks in the new folder must match the arguments of this call.
+    /// Completes a conversion that was interrupted after the old directory was retired, when nothing is left to copy.
+    /// The note in the new directory must match the arguments of this call.
     private func isHandedOver() throws(StorageError) -> Bool {
         guard let successor = try DataFolder.successor(of: source.path, disk) else { return false }
         let converted = StorageError(
             .foreign, "this data directory was already converted to \(successor)", path: source.path)
-        // An older program recorded the path as it was given, including links.
+        // Older releases recorded the path as it was given, including symbolic links.
         guard [successor, DataFolder.place(of: successor)].contains(target.path),
             try DataFolder.conversionNote(in: target.path, disk) != nil
         else {
@@ -208,10 +211,10 @@ public struct StorageConversion {
 }
 
 extension StorageConversion.Place {
-    /// Moves everything from the journal into the engine, and stops like a node.
+    /// Flushes the whole journal to the backend, and stops cleanly as a node would.
     func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
-        // A half-moved folder may have lost its marker already. It is refused below, with a message that says what to
-        // do.
+        // A directory that is partly moved aside may already lack its marker. It is rejected below, with a message that
+        // explains the remedy.
         let isHalfSetAside = try DataFolder.isBeingSetAside(path, disk)
         let occupant = try DataFolder.occupant(of: path, disk)
         guard isHalfSetAside || occupant == type else {

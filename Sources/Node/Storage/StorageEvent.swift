@@ -1,20 +1,20 @@
 public import KVProtocols
 
-/// A report from the thread of the journal, the flusher or the scrub. The node's core passes it to its own thread and
-/// to `NodeStorage.handle`, and decides what it means for others (answers, health).
+/// A report from the thread of the journal, the flusher or the scrub. The node's core passes it to `NodeStorage.handle`
+/// on its own thread, and decides how it affects responses and health.
 public enum StorageEvent: Sendable {
     /// Every entry up to this position is on the disk.
     case durable(UInt64)
     /// The backend has every entry up to this position.
     case flushed(UInt64)
-    /// Nothing becomes durable any more until the folder is opened again.
+    /// No further entries become durable until the data directory is reopened.
     case failed(StorageError)
     /// The disk is full: staged entries wait, are not durable, and are retried automatically. Reported once per
     /// shortage.
     case journalFull(StorageError)
-    /// The journal writes again.
+    /// The journal accepts entries again.
     case spaceReturned
-    /// The backend refused a batch (`.full`, `.readOnly`); it is retried automatically. Reported for every attempt.
+    /// The backend rejected a batch (`.full`, `.readOnly`); it is retried automatically. Reported for every attempt.
     case flushFailed(StorageError)
     /// The scrub read this record of the backend twice, and it was unreadable or failed verification. The overlay may
     /// have a newer one by now.
@@ -31,7 +31,7 @@ public enum StorageEvent: Sendable {
     case damagedState(PartitionID, StorageError)
     /// The backend holds expired values of these keys. The overlay may have newer ones.
     case expired(PartitionID, [Key])
-    /// The scrub has read the whole backend once more.
+    /// The scrub has completed a pass over the whole backend.
     case scrubbed(ScrubPass)
     /// This scan returned the key, but a lookup did not. The backend's index is corrupt, or the key was just purged.
     case unreachable(Key, ScanRequest)

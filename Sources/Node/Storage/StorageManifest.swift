@@ -7,7 +7,7 @@ import KVProtocols
 /// partition metadata that is missing or was reverted. It is written from cluster level 8 on.
 ///
 /// Little-endian: u8 format (1), u64 position, u64 digest seed; then for each partition that is not empty: u16
-/// partition, u64 sum of the digest, u32 checksum of the state, u32 checksum of the register's version.
+/// partition, u64 sum of the digest, u32 checksum of the state, u32 checksum of the transaction record's version.
 struct StorageManifest: Sendable {
     static let name = "storage_manifest"
     private static let format: UInt8 = 1
@@ -17,7 +17,7 @@ struct StorageManifest: Sendable {
         var state: UInt32 = 0
         var register: UInt32 = 0
 
-        /// Stands for a register that could not be read. Checksums of versions are odd.
+        /// Represents a transaction record that could not be read. Checksums of versions are always odd.
         static let damagedRegister: UInt32 = 2
     }
 

@@ -1,26 +1,27 @@
 import KVProtocols
 
-/// Restores the state of a storage: the backend's metadata, then every entry of the journal that the backend lacks, in
-/// order.
+/// Restores the storage's state at startup: loads the backend's metadata, and then replays every journal entry that the
+/// backend lacks, in order.
 ///
-/// Replaying a suffix of the journal that covers everything above the checkpoint leads to the right content from any
-/// state that a crash during a flush leaves, however often it is done: each entry states an end result, and the suffix
-/// contains the last entry of each key that the crash may have touched. Digests follow from the versions found on the
-/// way. Where the stored ones may not match the stored content, they are recomputed and checked against the manifest.
+/// Replaying a suffix of the journal that covers everything after the checkpoint produces the correct content from any
+/// state that a crash during a flush leaves, however often it is repeated. Each entry specifies an end result, and the
+/// suffix contains the last entry of each key that the crash may have touched. Digests are updated from the versions
+/// found during the replay. If the stored digests may not match the stored content, they are recomputed and checked
+/// against the manifest.
 struct StorageOpening {
     let view: StorageView
     private let folder: UInt64
     private let partitions: Int
     /// `nil` for a backend that is not durable.
     private(set) var applied: UInt64?
-    /// The partitions whose records are summed after the replay.
+    /// The partitions whose digests are recomputed from their records after the replay.
     private var stale: Set<Int> = []
-    /// What to add to the total of each partition's digest to get the true one; `nil` where that is unknown.
+    /// The amount to add to the total of each partition's digest to get the true total; `nil` where that is unknown.
     private var corrections: [UInt64?]
     private var manifest: StorageManifest?
     /// The partitions whose state differs from the manifest.
     private var lostStates: Set<Int> = []
-    /// The partitions of which the engine has lost something, or has it as it was before.
+    /// The partitions in which the backend has lost or reverted data.
     private(set) var changed: Set<Int> = []
 
     init(
@@ -82,7 +83,7 @@ struct StorageOpening {
                     + "or \(StorageError.rebuildAdvice)")
         }
         for partition in stale.sorted() { try settleDigest(of: partition) }
-        // The disk still has to find space for them, so they count as any other unflushed writes.
+        // The disk still has to find space for the replayed entries, so they count like any other unflushed writes.
         view.active.journalBytes = view.active.bytes
         return recovered
     }
@@ -96,7 +97,7 @@ struct StorageOpening {
         return manifest.seed == view.seed ? manifest : nil
     }
 
-    /// Called at the manifest's position, where the view has to be exactly what it was when the manifest was made.
+    /// Called at the manifest's position, where the view must be exactly as it was when the manifest was created.
     private mutating func compare(with manifest: StorageManifest) {
         for (partition, expected) in manifest.entries.enumerated() {
             let found = StorageManifest.entry(of: partition, in: view)
@@ -118,7 +119,7 @@ struct StorageOpening {
         view.digests[partition] = correction == 0 ? replayed : found.disagreeing(total: replayed.total &+ correction)
     }
 
-    /// `nil` when nothing was ever flushed to the engine.
+    /// `nil` if nothing was ever flushed to the backend.
     static func checkpoint(of backend: any StorageBackend) throws(StorageError) -> StorageCheckpoint? {
         guard let bytes = try backend.metadata(.node, StorageCheckpoint.name) else { return nil }
         guard let checkpoint = bytes.withUnsafeBytes({ StorageCheckpoint($0) }) else {
@@ -155,7 +156,8 @@ struct StorageOpening {
         }
     }
 
-    /// A register that can't be read is like a damaged record: its member says so, and gets a new one from its leader.
+    /// An unreadable transaction record is treated like a corrupt record: the member reports it, and gets a new one
+    /// from its leader.
     private func loadRegister(_ partition: Int) throws(StorageError) {
         do throws(StorageError) {
             guard let found = try EngineRegister.register(view.backend, PartitionID(UInt16(partition))) else { return }
@@ -192,7 +194,8 @@ struct StorageOpening {
         return entry.partition.map { Int($0.rawValue) }
     }
 
-    /// A damaged record is about to be replaced: its version can't be subtracted, so the digest is recomputed.
+    /// The version that a replayed entry replaces. A corrupt record's version cannot be subtracted, so the digest is
+    /// then recomputed.
     private mutating func currentVersion(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         do {
             return try view.version(partition, key)

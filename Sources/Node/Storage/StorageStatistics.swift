@@ -1,8 +1,8 @@
 public import KVProtocols
 
-/// Figures of a node's storage, for a person and for metrics.
+/// Statistics of a node's storage, for operators and for metrics.
 public struct StorageStatistics: Hashable, Sendable {
-    /// The backend's own figures: they lack the overlay's changes, and are a second or two old.
+    /// The backend's own statistics. They exclude the overlay's changes, and are a second or two old.
     public var backend: BackendStatistics
     /// The number of keys with a change that the backend lacks.
     public var overlayEntries: Int
@@ -12,9 +12,9 @@ public struct StorageStatistics: Hashable, Sendable {
     public var journalSegments: Int
     /// The segments' size on the disk.
     public var journalBytes: UInt64
-    /// Syncs of the journal since the folder was opened.
+    /// Syncs of the journal since the data directory was opened.
     public var journalSyncs: UInt64
-    /// Flushes into the backend since the folder was opened.
+    /// Flushes to the backend since the data directory was opened.
     public var flushes: UInt64
     /// Position of the last staged entry.
     public var appended: UInt64
@@ -26,7 +26,7 @@ public struct StorageStatistics: Hashable, Sendable {
     public var scrub: ScrubFigures
     /// The space that the node takes besides its backend: the journal with its spare files, and the ballast.
     package var reservedBytes: UInt64 = 0
-    /// What the journal's reserve and the ballast lack.
+    /// The bytes that are missing from the journal's reserve and the ballast.
     package var missingReserveBytes: UInt64 = 0
     /// See `Heartbeat.bytesForMoves`.
     package var bytesForMoves: UInt64?

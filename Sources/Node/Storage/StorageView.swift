@@ -7,16 +7,16 @@ final class StorageView {
     let prefetcher: Prefetcher
     let seed: UInt64
     var active: OverlayGeneration
-    /// The generation being flushed, until it is in the backend; otherwise empty. It is no optional, because unwrapping
-    /// one would copy it.
+    /// The generation being flushed, until it is in the backend; otherwise empty. It is not an optional, because
+    /// unwrapping one would copy it.
     private(set) var flushing: OverlayGeneration
     private(set) var isFlushing = false
     private let empty: OverlayGeneration
     var states: [PartitionState]
     private var registers: [Int: Register] = [:]
-    /// Partitions whose register could not be read when the folder was opened.
+    /// Partitions whose transaction record could not be read when the data directory was opened.
     var damagedRegisters: Set<Int> = []
-    /// How many parts of a register the engine may have.
+    /// How many parts of each partition's transaction record the backend may have.
     var registerParts: [Int: Int] = [:]
     var digests: [PartitionDigest]
     /// The highest version ever put into each partition.
@@ -73,7 +73,7 @@ final class StorageView {
 
     // MARK: Reads
 
-    /// The overlay's answer: `.some(nil)` means that there is none, and the backend need not be asked.
+    /// Looks the key up in the overlay. `.some(nil)` means that there is no record, and the backend need not be read.
     @inline(__always)
     private func overlaid(_ partition: Int, _ key: Key) -> OverlayEntry?? {
         if active.partitions[partition].isTouched {
@@ -193,7 +193,7 @@ final class StorageView {
         active.setRegister(index, register)
     }
 
-    /// Takes over what the engine has.
+    /// Adopts the transaction record that was read from the backend.
     func load(_ register: Register, of partition: Int, parts: Int) {
         registers[partition] = register
         registerParts[partition] = parts
@@ -223,7 +223,7 @@ final class StorageView {
 
     /// Scans the partition's versions and replaces its digest. O(keys of the partition).
     func recomputeDigest(of partition: PartitionID) throws(StorageError) {
-        // The new digest no longer has the remembered versions of damaged or missing records.
+        // The new digest no longer contains the cached versions of corrupt or missing records.
         versions.forget(Int(partition.rawValue))
         prefetcher.wiped(Int(partition.rawValue))
         var digest = PartitionDigest()
@@ -231,8 +231,8 @@ final class StorageView {
         while true {
             let page = try scan(request)
             for entry in page.entries {
-                // A damaged record counts with the oldest possible version: the digest then differs from those of all
-                // other members, and a leader that compares them repairs it.
+                // A corrupt record counts with the oldest possible version. The digest then differs from those of all
+                // other members, and a leader that compares them repairs the record.
                 digest.update(entry.key, from: nil, to: entry.record?.version ?? .zero, seed: seed)
             }
             guard !page.isLast, let last = page.entries.last else { break }

@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// A loop of steps, such as the journal's or the flusher's. Usually a thread of its own runs them; a simulation runs
-/// them itself, one by one, in random order.
+/// A loop of steps, such as the journal's or the flusher's. A dedicated thread usually runs them. A simulation runs
+/// them itself, one at a time and in random order.
 protocol StorageWorker: AnyObject, Sendable {
     /// Does the next piece of work, if there is any, without waiting.
     func step() -> WorkerStep
     /// Returns when there may be work.
     func waitForWork()
-    /// Returns when it is time for a retry, or to end.
+    /// Returns when it is time to retry or to stop.
     func waitForRetry()
 }
 
@@ -34,16 +34,16 @@ extension StorageWorker {
         }
     }
 
-    /// Takes steps until there is nothing to do, a step must be retried later, or the worker has ended.
+    /// Runs steps until there is nothing to do, a step must be retried later, or the worker has ended.
     func runWhileBusy() {
         while case .worked = step() {}
     }
 }
 
-/// What runs the steps of a storage's workers.
+/// Selects how the steps of a storage's workers are run.
 enum WorkerDriver: Sendable {
-    /// A thread of the operating system for each.
+    /// Each worker has its own operating system thread.
     case threads
-    /// The creator of the storage, on the thread that uses it: nothing happens between two of its calls.
+    /// The storage's creator runs them, on the thread that uses the storage. Nothing happens between two of its calls.
     case caller
 }

@@ -1,8 +1,8 @@
 import Glibc
 
-/// The system's information about the calling thread's time.
+/// Reads the calling thread's scheduling times from the operating system.
 enum ThreadOccupancy {
-    /// The time that the thread has run, or waited for a processor, since it began, in nanoseconds. `nil` where the
+    /// The time that the thread has run, or waited for a CPU, since it started, in nanoseconds. `nil` if the operating
     /// system does not provide it; only Linux does (`/proc/thread-self/schedstat`). Costs one small read.
     static func nanoseconds() -> UInt64? {
         let descriptor = Posix.retrying { Int(open("/proc/thread-self/schedstat", O_RDONLY | O_CLOEXEC)) }

@@ -1,21 +1,22 @@
 import Glibc
 import KVProtocols
 
-/// The versions of recently written or requested keys, so that another write of the same key need not ask the engine
-/// which version it replaces. Entries may be evicted at any time; those present agree with the overlay and the backend.
+/// The versions of recently written or requested keys, so that another write of the same key need not look up the
+/// replaced version in the backend. Entries may be evicted at any time; those present agree with the overlay and the
+/// backend.
 ///
-/// In this table each key has two possible places; a new key evicts one of the entries if both are taken. A 64-bit hash
-/// that no client can predict identifies the key. Memory pages are touched only as they are used.
+/// Each key has two possible positions in this table, and a new key evicts one of the entries if both are taken. A
+/// 64-bit hash that no client can predict identifies the key. Memory pages are touched only as they are used.
 final class VersionCache {
     private struct Entry {
-        /// The hash of the key and its partition; 0: the place is empty.
+        /// The hash of the key and its partition; 0 if the entry is empty.
         var tag: UInt64
         var sequence: UInt64
         var counter: UInt64
         var node: UInt32
     }
 
-    /// Selects the first of a tag's two places.
+    /// Selects the first of a tag's two positions.
     private let mask: UInt64
     private let entries: UnsafeMutablePointer<Entry>
     /// The salts for the tags of each partition. Changing one invalidates all entries of its partition.
@@ -24,8 +25,8 @@ final class VersionCache {
     /// Derived from the process's random hash seed.
     private let secret = (UInt64(truncatingIfNeeded: 0.hashValue), UInt64(truncatingIfNeeded: 1.hashValue))
 
-    /// - Parameter places: a power of two; the default takes 4 MiB. Simulations use 2: all keys then share the same
-    ///   places, so evictions are frequent and do not depend on the process's hash seed.
+    /// - Parameter places: the table's size, a power of two; the default takes 4 MiB. Simulations use 2: all keys then
+    ///   share the same positions, so evictions are frequent and do not depend on the process's hash seed.
     init(partitions: Int, places: Int = 1 << 17) {
         mask = UInt64(places - 2)
         let pages = calloc(places, MemoryLayout<Entry>.stride)
@@ -66,7 +67,7 @@ final class VersionCache {
             return
         }
         let first = entries + Int(tag & mask)
-        // If both places are taken, the lowest bit of the new sequence number chooses which entry goes.
+        // If both positions are taken, the lowest bit of the new sequence number selects the entry to evict.
         first[first.pointee.tag == 0 ? 0 : first[1].tag == 0 ? 1 : Int(version.sequence & 1)] = entry
     }
 

@@ -1,11 +1,11 @@
 import KVProtocols
 import Synchronization
 
-/// Converts a data directory to another backend, or compacts it, while its process serves.
+/// Converts a data directory to another backend, or compacts it, while its process continues to serve requests.
 ///
 /// The data is copied twice: to `.kv/staging`, and then back to the data directory, where users and older releases
 /// expect it. Moving the files would be faster, but a backend must be closed for that, and reads would have to wait
-/// until it has opened again. Each copy is compared with its source and with the stored digests before the source is
+/// until it has reopened. Each copy is compared with its source and with the stored digests before the source is
 /// deleted. After a crash, the copy that was in progress starts over.
 package final class BackendChanger: Sendable {
     /// A type of backend with its options.
@@ -81,7 +81,7 @@ package final class BackendChanger: Sendable {
         state = Monitor(State(current: current, target: target, change: change))
     }
 
-    /// The backend that serves now.
+    /// The backend that is currently in use.
     package var current: Choice { state.look { $0.current } }
 
     /// The latest change, which may have ended.
@@ -159,9 +159,9 @@ package final class BackendChanger: Sendable {
         if let change { settings.notify(change) }
     }
 
-    /// Copies the data to the directory's other place, and deletes it in this one.
+    /// Copies the data to its other location (staging or the data directory), and deletes it from the current one.
     private func move(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError) {
-        // After an uncertain switch, the other place must not be touched.
+        // After a switch with an unknown outcome, the other location must not be touched.
         guard try !backend.dropCopy().isNeeded else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
         }
@@ -179,7 +179,7 @@ package final class BackendChanger: Sendable {
         try discard(previous)
     }
 
-    /// Ends a change whose target is the store that already serves.
+    /// Ends a change whose target is the store that is already in use.
     private func stayOnNamedStore() throws(StorageError) {
         guard folder.awaitsSecondCopy else {
             throw StorageError(
@@ -192,7 +192,7 @@ package final class BackendChanger: Sendable {
     }
 
     /// Opens and claims the store for a copy.
-    /// - Returns: `nil` if the target's options name the store that serves. Discarding it would destroy the data.
+    /// - Returns: `nil` if the target's options name the store that is in use. Discarding it would destroy the data.
     private func openCopy(to target: Choice, in path: String) throws(StorageError) -> (any StorageBackend)? {
         let copy: any StorageBackend
         do throws(StorageError) {
@@ -219,10 +219,10 @@ package final class BackendChanger: Sendable {
         return nil
     }
 
-    /// - Returns: whether the store for a copy is empty, or `nil` if it is the store that serves.
-    /// - Throws: `.foreign` if it has other data than that of an interrupted copy.
+    /// - Returns: whether the store for a copy is empty, or `nil` if it is the store that is in use.
+    /// - Throws: `.foreign` if it has data that is not from an interrupted copy.
     private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
-        // The source is read first: once it has served, a store that has not cannot be the same one.
+        // The source is read first. If it has already served, a store that has not served cannot be the same store.
         let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
         let found: StoreOwnership.Content = try ownership.check(for: folder.identity)
         guard found.owner != nil else { return true }
@@ -231,7 +231,7 @@ package final class BackendChanger: Sendable {
         return false
     }
 
-    /// Creates the empty copy, and makes every check that needs no records in it.
+    /// Creates the empty copy, and runs every check that needs no records in it.
     /// - Returns: `false` if there is no second store. See `openCopy`.
     private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> Bool {
         try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))

@@ -21,7 +21,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         var copy: LiveCopy?
         /// Why `copy` no longer follows the backend.
         var copyFailure: StorageError?
-        /// Set when a later start may open either copy, so that neither may change.
+        /// Set if a later start may open either copy. Neither may then be modified.
         var poison: StorageError?
         /// False at first: a crash may have torn a batch, and only the next complete flush repairs that.
         var isBetweenFlushes: Bool
@@ -63,7 +63,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         return try body(served.backend)
     }
 
-    /// Callers proceed in order of arrival. With a mutex, the copy could starve the flusher.
+    /// Runs `body` exclusively, with callers served in order of arrival. With a mutex, the copy could starve the
+    /// flusher.
     private func inTurn<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         let ticket = turns.look { turns in
             defer { turns.next += 1 }
@@ -157,7 +158,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         try inTurn { (writing.copy, writing.copyFailure) = (copy, nil) }
     }
 
-    /// Closes the copy and continues with the result of `open`. Batches are applied meanwhile.
+    /// Closes the copy and continues with the result of `open`. Batches are still applied while it is closed.
     func reopenCopy(_ open: () throws(StorageError) -> any StorageBackend) throws(StorageError) {
         try withCopy { $0.detach() }.close()
         let reopened = try open()
@@ -186,8 +187,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Completes a verified copy and serves from it.
-    /// - Parameter commit: durably records the switch; `.poisoned` means that it may have.
-    /// - Returns: the previous backend, which no call uses any more; `nil` if it is too early, as during a flush.
+    /// - Parameter commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
+    /// - Returns: the previous backend, which is no longer in use; `nil` if it is too early, as during a flush.
     func switchToCopy(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {

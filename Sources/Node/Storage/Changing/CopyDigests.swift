@@ -18,7 +18,7 @@ struct CopyDigests {
     }
 
     /// Accounts for a batch, before `copy` applies it.
-    /// - Parameter isCounted: whether the key has been read back. Others are added when they are.
+    /// - Parameter isCounted: whether the key has been read back. Other keys are added when they are read back.
     mutating func follow(
         _ batch: [StorageOperation], in copy: any StorageBackend, isCounted: (Key, PartitionID) -> Bool
     ) throws(StorageError) {

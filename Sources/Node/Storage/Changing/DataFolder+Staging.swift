@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// The two places of a backend's files while a running node rewrites them: the data directory itself, and
-/// `.kv/staging`. The marker says which one holds the data, so replacing it is the only step that must be atomic.
-/// Whatever the other place holds is a leftover. A store that the backend's options name cannot be copied back, so its
+/// The two locations of a backend's files while a running node rewrites them: the data directory itself, and
+/// `.kv/staging`. The marker records which one holds the data, so replacing it is the only step that must be atomic.
+/// Any files in the other location are leftovers. A store that the backend's options name cannot be copied back, so its
 /// files stay in `.kv/staging`.
 extension DataFolder {
     static let stagingName = "staging"
@@ -10,7 +10,7 @@ extension DataFolder {
 
     /// A store that no longer holds the data, or never did.
     package struct Leftover {
-        /// What to delete if the store cannot be opened.
+        /// The files to delete if the store cannot be opened.
         var files: BackendFiles
         var open: () throws(StorageError) -> any StorageBackend
 
@@ -44,7 +44,7 @@ extension DataFolder {
         return "\(path)/.kv/\(stagingName)"
     }
 
-    /// Removes the files of an interrupted or replaced copy. No backend may be open in that place.
+    /// Removes the files of an interrupted or replaced copy. No backend may be open in that location.
     ///
     /// The data directory can also contain a user's files, so a store there is deleted by its own backend, or else by
     /// the names of its files.
@@ -60,7 +60,7 @@ extension DataFolder {
             try remove(leftover)
             try disk.syncFolder(path)
         }
-        // The backend's marker goes last: until then it stops another backend from adopting the files.
+        // The backend's marker is removed last, because it stops another backend from adopting the files.
         for name in try disk.names(in: path).filter(isHidden) { try removeTree("\(path)/\(name)") }
         try disk.syncFolder(path)
     }
@@ -96,8 +96,8 @@ extension DataFolder {
         return copy
     }
 
-    /// Checks that the copy in `copyPath` will fit into the data directory beside a user's entries.
-    /// - Parameter current: the files of the backend that serves now.
+    /// Checks that the copy in `copyPath` can be placed in the data directory alongside a user's entries.
+    /// - Parameter current: the files of the backend that is in use.
     func requireRoom(
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
     ) throws(StorageError) {
@@ -105,13 +105,14 @@ extension DataFolder {
             .requireRoom(for: files, created: disk.names(in: copyPath))
     }
 
-    /// Moves a complete and closed copy to the spare place, so that other tools never find a partial database there.
-    /// - Returns: the spare place.
+    /// Moves a complete and closed copy to the unused location, so that other tools never find a partial database
+    /// there.
+    /// - Returns: that location.
     func moveCopyToSparePlace(_ files: BackendFiles) throws(StorageError) -> String {
         guard currentMark.isStaged else { return stagingPath }
         try requireRoom(forCopyIn: returningPath, of: files, replacing: files)
         let names = try disk.names(in: returningPath)
-        // The marker goes first, because it makes the other files a leftover after a crash.
+        // The marker is moved first, because it identifies the other files as leftovers after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
             for name in group { try disk.rename("\(returningPath)/\(name)", to: "\(path)/\(name)") }
             try disk.syncFolder(path)
@@ -120,7 +121,7 @@ extension DataFolder {
         return path
     }
 
-    /// Declares that the data is now in the spare place, in a backend of this type. Durable on return.
+    /// Records that the data is now in the other location, in a backend of this type. Durable on return.
     /// - Throws: `.poisoned` if a later start may find either marker. After any other error nothing has changed.
     func switchPlace(toBackend type: String) throws(StorageError) {
         try replaceMark { mark in

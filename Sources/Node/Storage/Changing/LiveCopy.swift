@@ -3,8 +3,9 @@ import KVProtocols
 /// Copies a backend that is in use into an empty one, and verifies the result.
 ///
 /// Its steps alternate with the source's batches and never overlap them. A batch is repeated in the target for the keys
-/// that have been copied, so the target always equals the source up to the copy's position. Verification must see what
-/// a restarted node would see, so the owner reopens the target in between. That can take long, and batches continue.
+/// that have been copied, so the target always equals the source up to the copy's position. Verification must see the
+/// data as a restarted node would, so the owner reopens the target first. That can take long, and batches continue
+/// during it.
 final class LiveCopy {
     /// The size of one step, during which the node cannot flush.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)

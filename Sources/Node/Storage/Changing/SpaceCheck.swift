@@ -30,7 +30,7 @@ struct SpaceCheck {
         for index in stride(from: 0, to: partitions, by: max(1, partitions / sampledPartitions)) {
             let request = ScanRequest(partition: PartitionID(UInt16(index)), limit: sampledRecords, values: false)
             for key in try backend.scan(request).entries.map(\.key) where bytes < sampledBytes {
-                // Batches continue meanwhile, so a listed key may be gone.
+                // Batches are applied concurrently, so a listed key may be gone.
                 guard let record = try backend.read(request.partition, key) else { continue }
                 records += 1
                 bytes += UInt64(RecordHeader.length + key.bytes.count + (record.value?.count ?? 0))

@@ -14,8 +14,8 @@ struct PrefetchCache {
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
-    /// Completed reads, oldest first. The first `evicted` have lost their response but are still listed: their readers
-    /// go to the backend, instead of fetching forever what does not fit.
+    /// Completed reads, oldest first. The first `evicted` have lost their response but are still listed, so that their
+    /// readers go to the backend instead of endlessly prefetching data that does not fit.
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evicted = 0
     private(set) var bytes = 0

@@ -58,7 +58,7 @@ struct PrefetchedPages {
             }
             if let after = request.after, let reach = stored.reach, reach <= after { continue }
             let entries = patched(stored, at: index)
-            // An exact page is passed on as it is, so that verification sees keys that a corrupt backend misplaced.
+            // An exact page is returned unchanged, so that verification sees keys that a corrupt backend misplaced.
             let rest = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
             let page = Array(rest.prefix(request.limit))
             return .ready((page, rest.count > page.count ? page.last?.key : stored.reach))

@@ -54,7 +54,7 @@ package final class Prefetcher {
     /// Whether new work for this lane should be rejected.
     package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.backlog(in: lane, now: now) != nil }
 
-    /// The reads that were not ready since the last call. Whoever prefetches must take them.
+    /// The reads that were not ready since the last call. Every caller that prefetches must take them.
     package func takeMisses() -> [Fetch] {
         defer { misses = [] }
         return misses

@@ -1,13 +1,14 @@
 /// Decides from observed durations whether one kind of backend read is too slow for the event loop.
 ///
-/// Reads accumulate the time by which they exceed their allowance, and faster reads pay it off. The effect of one
-/// sample is capped, because a preempted thread looks like a slow disk.
+/// Reads accumulate a debt of the time by which they exceed their allowance, and faster reads pay it off. The effect of
+/// one sample is capped, because a preempted thread looks like a slow disk.
 struct ReadLatency {
     private static let largestExcess = 2_500_000
     private static let largestCredit = 500_000
     private static let slowDebt = 9_000_000
     private static let maximumDebt = 20_000_000
-    /// One scan this long is enough, because waiting for more samples would block the event loop into an election.
+    /// One scan this long is conclusive. Waiting for more samples would block the event loop long enough to cause an
+    /// election.
     private static let conclusiveScan: UInt64 = 250_000_000
 
     private var debt = 0

@@ -1,4 +1,4 @@
-/// Who waits for a read. Each kind has a queue of its own, so that none can starve the others.
+/// The kind of work that waits for a read. Each kind has its own queue, so that none can starve the others.
 package enum ReadLane: Int, CaseIterable, Sendable {
     case client, replication
     /// Lookups for repairs and listings.
@@ -55,7 +55,7 @@ struct ReadScheduler {
         fill(lane, pool: pool, now: now)
     }
 
-    /// Frees the place of a completed read and returns its fetch.
+    /// Removes a completed read from its lane's window, and returns its fetch.
     mutating func complete(_ id: UInt64, pool: ReaderPool, now: UInt64) -> Fetch? {
         guard let read = running.removeValue(forKey: id) else { return nil }
         runningCounts[read.lane.rawValue] -= 1

@@ -1,4 +1,4 @@
-/// The measured space of a disk, and what is promised of it. All sizes are in bytes.
+/// The measured space of a disk, and the parts of it that are reserved or already needed. All sizes are in bytes.
 package struct FreeSpace: Hashable, Sendable {
     var free: Int
     /// Free pages inside the backend's files. The journal cannot use them.
@@ -10,9 +10,9 @@ package struct FreeSpace: Hashable, Sendable {
     var unwritten = 0
     /// The longest frame for which the journal needs no new space.
     var allocated = 0
-    /// What the journal's reserve can still take of values; `nil` if there is no reserve.
+    /// How many more bytes of values the journal's reserve can hold; `nil` if there is no reserve.
     var journalReserve: Int?
-    /// The capacity of that reserve, and what the journal has taken since the disk became full.
+    /// The capacity of that reserve, and the bytes that the journal has accepted since the disk became full.
     var reserveCapacity = 0
     var takenWhileFull = 0
     /// The full size of the ballast, and of one of its files.
@@ -46,7 +46,8 @@ package struct FreeSpace: Hashable, Sendable {
         // A frame goes either into an existing file or into a new one.
         let withoutReserve = max(unallocated, allocated - reserveCapacity / 7 + min(unallocated, 0))
         let room = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
-        // Only deletes make the space to flush these values, and many of them also need the ordinary segments.
+        // Only deletes free the space to flush these values, and a large number of them also needs the ordinary
+        // segments.
         return min(room - unwritten, max(reserveCapacity - takenWhileFull, usable / 2 - unflushed))
     }
 }

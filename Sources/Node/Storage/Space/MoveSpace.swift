@@ -1,4 +1,4 @@
-/// How many bytes a disk can take of new replicas, and still accept writes.
+/// How many bytes of new replicas a disk can store while it still accepts writes.
 struct MoveSpace {
     /// The bytes that had been staged at the backend's last two measurements. The result of one arrives only with the
     /// request for the next.
@@ -26,11 +26,12 @@ struct MoveSpace {
         return available > needed + uncertainty(in: space, staged: staged)
     }
 
-    /// It is 0 while a message cannot be admitted, which makes the controller give up that move.
+    /// The bytes available to moves. It is 0 while a message cannot be admitted, which makes the controller give up
+    /// that move.
     func usable(of available: Int) -> Int { max(0, available - lacking) }
 
-    /// What the writes since the last measurement may have taken beyond that estimate: they need space in both the
-    /// journal and the backend, and may have filled the backend's free pages.
+    /// The space that the writes since the last measurement may have used beyond that estimate. They need space in both
+    /// the journal and the backend, and may have filled the backend's free pages.
     private func uncertainty(in space: FreeSpace, staged: Int) -> Int {
         space.unflushed + min(space.reusable, staged - stagedAtResult)
     }

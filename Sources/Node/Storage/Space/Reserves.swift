@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The sizes of what a node reserves for a full disk, in bytes. They follow from the volume and the largest write.
+/// The sizes of a node's reserves for a full disk, in bytes. They are derived from the volume and the largest write.
 package struct Reserves: Hashable, Sendable {
     /// The size of a ballast file. The other thresholds are multiples of it, so a simulation can scale them all.
     package static let standardUnit = 256 << 10
@@ -13,7 +13,7 @@ package struct Reserves: Hashable, Sendable {
 
     /// - Parameters:
     ///   - valueBytes: the longest value.
-    ///   - transactionBytes: the most that one transaction record lists.
+    ///   - transactionBytes: the most bytes that one transaction record lists.
     package init(valueBytes: Int, transactionBytes: Int) {
         let share = Self.valuesPerReserve
         let needed = max(share * valueBytes, 2 * transactionBytes * share / (share - 1))

@@ -14,8 +14,8 @@ package struct SpacePolicy: Hashable, Sendable {
         case corrupt
     }
 
-    /// Where an amount stands against its limit. Leaders stop at the limit and followers at twice the limit, so that a
-    /// follower seldom drops what its leader has accepted.
+    /// How an amount compares with its limit. Leaders stop at the limit and followers at twice the limit, so that a
+    /// follower seldom drops a write that its leader has accepted.
     package enum Level: CaseIterable, Comparable, Sendable { case below, over, farOver }
 
     package struct Write: Hashable, Sendable {
@@ -23,7 +23,7 @@ package struct SpacePolicy: Hashable, Sendable {
             case deletes
             /// Deletes, and an application's `ReclaimNote`s.
             case notes
-            /// An application's pops, trims and acknowledgements, which store again what remains of their records.
+            /// An application's pops, trims and acknowledgements, which rewrite the remainder of their records.
             case removals
             case values
         }
@@ -49,9 +49,9 @@ package struct SpacePolicy: Hashable, Sendable {
     }
 
     package var disk = Disk.writable
-    /// The write buffer, against `overlay_bytes`.
+    /// The size of the write buffer, compared with `overlay_bytes`.
     package var buffer = Level.below
-    /// The unflushed writes, against the share of the free space and inodes that they may take.
+    /// The unflushed writes, compared with the share of the free space and inodes that they may use.
     package var backlog = Level.below
     /// Whether the backend accepts nothing at the moment.
     package var isFlushBlocked = false
@@ -69,7 +69,7 @@ package struct SpacePolicy: Hashable, Sendable {
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
-        // Only this write can make the space that the write buffer needs for its flush. The journal's space bounds it.
+        // Only this write can free the space that the write buffer needs for its flush. The journal's space bounds it.
         if disk == .low { return .accept }
         if buffer == .farOver { return .overloaded }
         if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
