@@ -5,10 +5,10 @@ import KVTransport
 
 extension Node: BackupSource {
     private static let backupPageBytes = 3 << 20
-    /// Well below the time after which the controller repeats a read at another node.
+    /// Well below the time after which the controller retries a read on another node.
     private static let backupPageMilliseconds: UInt64 = 100
-    /// A step's records may take long on a slow link, and a repeated request would queue them again. A failed leader
-    /// ends the wait sooner, through its closed link.
+    /// A step's records may take a long time on a slow link, and a retry would queue them again. If the leader fails,
+    /// its closed link ends the wait sooner.
     private static let backupStepMilliseconds: UInt64 = 30_000
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
@@ -17,7 +17,8 @@ extension Node: BackupSource {
         await Self.backupPage(request) { await askLeader(of: partition, .backup(partition, $0), deadline: $1) }
     }
 
-    /// Collects many short steps, so that neither the leader's other work nor a distant client has to wait long.
+    /// Collects many short steps into one page, so that neither the leader's other work nor a distant client has to
+    /// wait long.
     static func backupPage(
         _ request: BackupRequest, ask: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
     ) async -> BackupReply {

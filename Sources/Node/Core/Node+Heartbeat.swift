@@ -6,20 +6,20 @@ import Logging
 extension Node {
     /// The result of one heartbeat.
     enum Beat {
-        /// The controller answered and wants the next heartbeat after this many milliseconds; `nil`: at the usual
-        /// interval.
+        /// The controller responded, and wants the next heartbeat after this many milliseconds, or at the usual
+        /// interval if `nil`.
         case answered(next: Int?)
-        /// The node took a new identity, which counts only once the node has sent a heartbeat with it.
+        /// The node adopted a new identity, which takes effect only once the node has sent a heartbeat with it.
         case again
         case unreachable
         case stopped
     }
 
-    /// For this many milliseconds, a missing controller is an ordinary election: heartbeats are retried early, and
-    /// nothing is logged.
+    /// For this many milliseconds, an unreachable controller is treated as an ordinary election: heartbeats are retried
+    /// early, and nothing is logged.
     private var electionMilliseconds: UInt64 { settings.controlAddress == nil ? 0 : 3_000 }
 
-    /// Sends heartbeats to the controller until cancelled. The node works on while the controller is away.
+    /// Sends heartbeats to the controller until cancelled. The node keeps serving while the controller is unreachable.
     func heartbeats() async {
         var wasReachable = true
         var answeredAt = Clocks.monotonicMilliseconds()
@@ -43,16 +43,17 @@ extension Node {
         }
     }
 
-    /// Reports this boot to the controller before any peer hears of it: a folder that was rolled back must not vote.
-    /// When the controller is away the node goes on with what it knows, and its peers check its boot counter.
+    /// Reports this boot to the controller before any peer sees it, because a node whose data directory was rolled back
+    /// must not vote. If the controller is unreachable, the node continues with its stored state, and its peers check
+    /// its boot counter.
     func introduce() async {
         for _ in 0..<3 {
             guard case .again = await beat(isFirstFailure: electionMilliseconds == 0) else { return }
         }
     }
 
-    /// Stops the core when a new member takes this node's place.
-    /// - Throws: `NodeSucceeded` then, or what the clean stop throws.
+    /// Stops the core if the controller has replaced this node with a new member.
+    /// - Throws: `NodeSucceeded` in that case, or the error of the clean stop.
     func endIfSucceeded() async throws {
         guard let reason = bond.successionReason, !Task.isCancelled else { return }
         if let error = await core.stop() { throw error }

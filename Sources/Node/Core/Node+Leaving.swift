@@ -3,33 +3,34 @@ import KVSystem
 import KVTransport
 import Synchronization
 
-/// Stopping one node of a cluster that keeps serving: see `Shutdown`.
+/// Graceful shutdown of one node while the cluster keeps serving: see `Shutdown`.
 extension Node {
     private static let tellMilliseconds = 1_000
     private static let partMilliseconds: UInt64 = 500
 
-    /// To be called when the node is told to stop, while it still answers clients. Hands its leads to other members and
-    /// makes sure that the controller directs no more clients here. Returns after a fraction of a second, after some
-    /// seconds at the latest, and at once when there are no other members.
+    /// Call at the start of a shutdown, while the node still serves clients. Transfers its leaderships to other
+    /// replicas, and ensures that the controller stops directing clients here. Usually returns within a fraction of a
+    /// second, and within a few seconds at the latest. Returns immediately if there are no other replicas.
     public func leave() async {
         rest.hurry()
         await core.leave()
         await farewell.isTold(within: .milliseconds(Node.tellMilliseconds))
     }
 
-    /// Ends the operations of peers and makes sure that no message is in flight in either direction: a write whose
-    /// answer is lost with a link has an unknown outcome.
+    /// Ends the peers' operations and ensures that no message is in flight in either direction, because a write whose
+    /// reply is lost with its link has an unknown outcome.
     func partFromPeers() async {
         await core.finish()
-        // Links keep messages in order. The answers to the first question follow everything that peers sent before they
-        // knew that this node accepts nothing more; those to the second show that they have its refusals.
+        // Links keep messages in order. The replies to the first request follow everything that the peers sent before
+        // they learned that this node accepts no more operations. The replies to the second show that they have
+        // received its rejections.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connected, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.partMilliseconds
             await withTaskGroup(of: Void.self) { tasks in
                 for peer in connected {
                     tasks.addTask {
-                        // Any key will do: only the arrival of an answer matters.
+                        // Any key will do: only the arrival of a reply matters.
                         let question = PeerRequest.replica(PartitionID(0), Key(unchecked: [UInt8(ascii: "k")]))
                         _ = await self.core.ask(peer, question, deadline: deadline)
                     }
@@ -39,7 +40,7 @@ extension Node {
     }
 }
 
-/// The link to the controller, which remembers whether the controller was told that this node stops.
+/// Wraps the link to the controller, and tracks whether the controller has been notified that this node is stopping.
 final class FarewellLink: ControllerLink {
     private struct State {
         var isTold = false
@@ -52,7 +53,7 @@ final class FarewellLink: ControllerLink {
     init(_ link: any ControllerLink) { self.link = link }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        // A controller that can't be reached directs no clients here either.
+        // An unreachable controller does not direct clients here either.
         defer { if heartbeat.isStopping == true { release() } }
         return try await link.heartbeat(heartbeat)
     }

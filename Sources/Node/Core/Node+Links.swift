@@ -1,9 +1,9 @@
 import KVProtocols
 import KVTransport
 
-/// The consequences of missing links: what people are told, and whether this node can serve at all.
+/// The consequences of missing links: the health reasons that operators see, and whether this node can serve at all.
 extension Node {
-    /// One sentence for each link that has been missing for longer than a node takes to start.
+    /// One reason for each link that has been missing for longer than a node takes to start.
     func linkReasons(_ report: CoreReport) -> [HealthReason] {
         let lasting = network.troubles.filter(\.isLasting)
         guard !lasting.isEmpty else { return [] }
@@ -25,11 +25,11 @@ extension Node {
     static let isolation = NodeCondition(
         .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
-    /// Whether clients should use other nodes: this node reaches no peer, and leads nothing without them.
+    /// Whether clients should use other nodes, because this node can reach no peer and leads no partition on its own.
     ///
-    /// Container platforms publish a node's name, or let connections through to it, only once it is ready. Names that
-    /// can't be resolved therefore don't count, neither those of peers nor, as far as the controller knows, this node's
-    /// own: nodes that wait for each other to become ready would wait for ever.
+    /// Container platforms publish a node's name, or let connections through to it, only once it is ready. Unresolvable
+    /// names are therefore ignored, both those of peers and, as far as the controller knows, this node's own. Otherwise
+    /// nodes would wait forever for each other to become ready.
     func isCutOff(_ report: CoreReport) -> Bool {
         guard report.connected.isEmpty, report.leading.isEmpty else { return false }
         let troubles = network.troubles
@@ -43,7 +43,7 @@ extension Node {
         }
     }
 
-    /// Tells the controller which peers this node can't reach.
+    /// Reports to the controller which peers this node cannot reach.
     func noteLinks(in heartbeat: inout Heartbeat) {
         let missed = network.troubles.filter { $0.kind != .unheard }
         heartbeat.unreachable = missed.map(\.peer.node)

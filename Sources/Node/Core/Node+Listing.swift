@@ -45,9 +45,9 @@ extension Node {
             if now >= deadline || Task.isCancelled { break }
             await distrustFollowers(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
             if isFull, request.acceptsUncommitted { break }
-            // During an election, or when a barrier was overtaken, the leader can answer a moment later. A partition
-            // that stays missing is asked less often: it has a damaged record, which more requests for pages don't
-            // replace.
+            // During an election, or if a barrier was overtaken, the leader can respond a moment later. A partition
+            // that stays missing is retried less often, because it has a corrupt record, which further page requests do
+            // not repair.
             let pause = todo == before ? Self.slowRetryMilliseconds : Self.retryMilliseconds
             before = todo
             do { try await Task.sleep(for: .milliseconds(min(pause, deadline - now))) } catch { break }
@@ -69,14 +69,14 @@ extension Node {
         }
     }
 
-    /// A partition is missing from a page because the node asked does not lead it, or because one of its records is
-    /// damaged or its writes are stalled; the page does not say which. A node that does lead stays the believed leader,
-    /// as other nodes could not list its keys.
+    /// A partition is missing from a page if the queried node does not lead it, one of its records is corrupt, or its
+    /// writes are stalled. The page does not give the reason, so this queries the node. A node that does lead remains
+    /// the presumed leader, because no other node could list the partition's keys.
     private func distrustFollowers(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
         await withTaskGroup(of: Void.self) { tasks in
             for (node, partition) in refused {
                 tasks.addTask {
-                    // Any key will do: the answer says whether the node leads.
+                    // Any key will do: the reply shows whether the node is the leader.
                     let question = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
                     let reply = await self.core.ask(node, question, deadline: deadline)
                     if Self.isFollowers(reply) { self.core.put(.distrust(node, [partition])) }
@@ -85,7 +85,7 @@ extension Node {
         }
     }
 
-    /// A node that is too busy to answer has not said that it is a follower.
+    /// Whether the reply comes from a follower. A missing reply does not count, because the node may just be too busy.
     private static func isFollowers(_ reply: PeerReply?) -> Bool {
         guard case .replica(let answer)? = reply else { return false }
         return switch answer {
@@ -128,7 +128,7 @@ extension Node {
     }
 }
 
-/// Merges the leaders' pages, each in ascending order, and cuts the result at the limits.
+/// Merges the leaders' pages, each in ascending order, and truncates the result at the limits.
 private struct Merge {
     let limit: Int
     let partitions: Int

@@ -56,7 +56,8 @@ extension Node: NodeService {
             partition: partition, leader: Self.leader(replicas, believed: leaderName), replicas: replicas)
     }
 
-    /// Who says that it leads. Else the one that this node takes for the leader, unless it has just said otherwise.
+    /// The replica that reports that it is the leader. Otherwise the presumed leader, unless that node has just
+    /// reported that it is not.
     static func leader(_ replicas: [ReplicasReply.Replica], believed: String?) -> String? {
         if let leader = replicas.first(where: \.isLeader) { return leader.node }
         let denies = replicas.contains { $0.node == believed && $0.state != .unreachable }

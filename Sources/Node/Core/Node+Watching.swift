@@ -7,7 +7,7 @@ extension Node {
     private static let retryMilliseconds = 50
     /// Queued changes are combined into reports of about this size.
     private static let reportBytes: Int = 256 << 10
-    /// How long to look for the checkpoint of a short ID while some nodes do not respond.
+    /// How long to search for the checkpoint of a short ID while some nodes do not respond.
     private static let lookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {

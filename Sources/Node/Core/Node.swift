@@ -6,10 +6,12 @@ public import Logging
 public import NIOCore
 import Synchronization
 
-/// A node: a backend, a replication policy and its peers, composed. It offers the cluster's keys through `NodeService`.
+/// A node, composed of a backend, a replication policy and links to its peers. It serves the cluster's keys through
+/// `NodeService`.
 ///
-/// Lifecycle: `init` opens the data (blocking; minutes after a crash of a large file store). `run` works until the task
-/// is cancelled, then stops cleanly: operations answered, the overlay in the backend, the journal empty.
+/// Lifecycle: `init` opens the data. It blocks, for minutes if a large file backend has crashed. `run` serves until its
+/// task is cancelled, then stops cleanly: all operations have completed, the overlay is flushed to the backend, and the
+/// journal is empty.
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
@@ -28,17 +30,18 @@ public final class Node: Sendable {
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemAccess
-    /// The level in the newest map.
+    /// The cluster level in the newest map.
     let knownLevel = Atomic(ClusterLevel.oldest)
 
-    /// Opens the data folder's storage and starts the core. The folder must belong to this node and cluster.
+    /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
     /// - Parameters:
-    ///   - folder: locked for this process; released by `run` at its end.
-    ///   - loop: runs the core and the peer links. HTTP connections on the same loop are served without a change of
-    ///     thread.
+    ///   - folder: the data directory, locked for this process; `run` releases it when it ends.
+    ///   - loop: runs the core and the peer links. HTTP connections on the same loop are served without a thread
+    ///     switch.
     ///   - makeNetwork: receives this node's identity and the callback for peer events; its event loop group must be
     ///     `loop`.
-    /// - Throws: `StorageError` (`.foreign` when the folder holds another node's data), or what `makeNetwork` throws.
+    /// - Throws: `StorageError` (`.foreign` if the directory holds another node's data), or the errors of
+    ///   `makeNetwork`.
     public init(
         settings: NodeSettings, folder: DataFolder, backend: any StorageBackend,
         storageSettings: NodeStorage.Settings, controller: any ControllerLink, loop: any EventLoop, logger: Logger,
@@ -86,12 +89,14 @@ public final class Node: Sendable {
         network.update(level: level)
     }
 
-    /// Works until the surrounding task is cancelled, then stops cleanly: other members take over its leads, its
-    /// operations end, and only then its links close. `leave` does the first part while clients are still served.
-    /// - Throws: when the peers' port can't be bound, or the clean stop failed (what was acknowledged is in the
-    ///   journal); `NodeSucceeded` when the node has to start again as a new member.
+    /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over its leaderships,
+    /// its operations end, and only then do its links close. `leave` performs the first step while clients are still
+    /// served.
+    /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
+    ///   journal); `NodeSucceeded` if the node must restart as a new member.
     public func run() async throws {
-        // The boot counter, which reveals a rolled-back folder, must be durable before anybody hears of this boot.
+        // The boot counter reveals a rolled-back data directory, so it must be durable before the controller or any
+        // peer sees this boot.
         guard await core.durable() else {
             let error = await core.stop()
             if Task.isCancelled {

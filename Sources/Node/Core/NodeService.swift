@@ -1,21 +1,21 @@
 public import KVProtocols
 public import KVReplication
 
-/// What a node offers to the HTTP server: access to any key of the cluster, wherever its leader is. Safe from any
-/// thread.
+/// The interface that a node offers to the HTTP server: access to any key of the cluster, wherever its leader is.
+/// Thread-safe.
 public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
     /// The cluster's level, as far as this node knows: see `ClusterLevel`.
     var level: Int { get }
-    /// The longest value in bytes that a client may write.
+    /// The maximum length in bytes of a value that a client may write.
     var maximumValueLength: Int { get }
     /// Whether the cluster has only one partition, which then holds all keys.
     var hasOnePartition: Bool { get }
 
-    /// Runs one operation at the leader of its key, here or elsewhere, within `timeoutMilliseconds`. Waits for an
-    /// election to end. `completion` is called once with the outcome, on any thread, perhaps before this returns; it
-    /// must not block.
+    /// Runs one operation on the leader of its key, locally or on another node, within `timeoutMilliseconds`. If an
+    /// election is in progress, it waits for the result. `completion` is called once with the outcome, on any thread,
+    /// perhaps before this returns; it must not block.
     func submit(
         _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void)
 
@@ -24,28 +24,32 @@ public protocol NodeService: BackupSource {
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
         completion: @escaping @Sendable (Int, Answer) -> Void)
 
-    /// Runs a write, and says how it went through the members of its partition, if this node leads it.
+    /// Runs a write. If this node leads its partition, also returns the write's path through the replicas.
     func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (answer: Answer, path: WritePath?)
 
-    /// This node's own record of a key, read without asking other nodes: it may be outdated, or never have been chosen.
-    /// - Throws: `StorageError`; `.invalid` when this node is no member of the key's partition.
+    /// This node's own record of a key, read without contacting other nodes. It may be stale, or may never have been
+    /// committed.
+    /// - Throws: `StorageError`; `.invalid` if this node is not a replica of the key's partition.
     func local(_ key: Key) async throws(StorageError) -> Record?
 
-    /// One page of keys in ascending order of bytes over all partitions, each from its leader; live values only.
+    /// One page of keys from all partitions, in ascending byte order. Each partition is read from its leader, and only
+    /// live values are included.
     func list(_ request: ListRequest) async -> ListReply
 
-    /// Reports every change that is chosen from now on, or after `request.after`, until the surrounding task is
-    /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least once a
-    /// second, without changes if there are none, and each call waits for the previous one to return.
-    /// `WatchNews.isReset` says when some changes can't be reported. Returns when missing peer links have kept this
-    /// node from following a partition for a few seconds; the listener should then resume at another node.
-    /// - Throws: what `tell` throws; `StorageError` when this node belongs to no cluster yet.
+    /// Reports every change that is committed from now on, or after `request.after`, until the surrounding task is
+    /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least once a second,
+    /// even if there are no changes, and each call waits for the previous one to return. `WatchNews.isReset` is set if
+    /// some changes cannot be reported.
+    ///
+    /// Returns if missing peer links have prevented this node from following a partition for a few seconds. The
+    /// listener should then resume on another node.
+    /// - Throws: the errors of `tell`; `StorageError` if this node has not joined a cluster yet.
     func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws
 
     /// Stores a cursor for `WatchIDs` on this node and some peers, without waiting.
     func save(checkpoint: WatchCursor, as id: UInt64)
 
-    /// What each member of the key's partition holds.
+    /// The key's record on each replica of its partition.
     func replicas(of key: Key) async -> ReplicasReply
 
     /// A summary for health, metrics and the start page. Costs O(partitions).
@@ -101,7 +105,7 @@ public struct ListRequest: Hashable, Sendable {
     /// 1 to 1000.
     public var limit: Int
     public var values: Bool
-    /// Only what this node itself holds, without asking other nodes.
+    /// Whether to list only this node's own records, without contacting other nodes.
     public var localOnly: Bool
     /// Whether, on full disks, the page may include uncommitted keys of its incomplete partitions.
     package var acceptsUncommitted = false
@@ -119,11 +123,11 @@ public struct WatchRequest: Hashable, Sendable {
     /// Only keys that start with these bytes; empty means all.
     public var prefix: [UInt8]
     public var values: Bool
-    /// Where an earlier watch ended, at whichever node. `nil` starts from now on.
+    /// The position at which an earlier watch ended, on any node. `nil` starts at the present.
     public var after: WatchCursor?
     /// The only key to report, which equals `prefix`.
     public private(set) var key: Key?
-    /// May take reports in place of the listener.
+    /// Can take small reports instead of the listener: see `WatchShortcut`.
     package var shortcut: WatchShortcut?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
@@ -150,10 +154,11 @@ public struct WatchRequest: Hashable, Sendable {
 
 /// One report to a listener.
 public struct WatchNews: Sendable {
-    /// Chosen records, those of each key in order; a tombstone with an expiry marks the end of a value that expired.
+    /// Committed records, in order for each key. A tombstone with an expiry time marks a value that expired.
     public var changes: [ChosenChange] = []
-    /// Earlier changes may be missing: the listener has to list the existing keys. This is `true` once at the beginning
-    /// of a watch that does not resume an earlier one. Everything acknowledged afterwards will be reported.
+    /// Whether earlier changes may be missing, so that the listener has to list the existing keys. This is `true` once
+    /// at the beginning of a watch that does not resume an earlier one. Every write acknowledged afterwards will be
+    /// reported.
     public var isReset = false
     /// The listener's position after this report.
     public var cursor: WatchCursor
@@ -191,11 +196,11 @@ public struct ListReply: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// Where the next page continues: this page is complete up to this key, and more keys may follow. It may lie behind
-    /// the last entry, and there may be no entry at all, as a page also ends after 4 MiB of values, or after many
-    /// deleted or damaged records. `nil` at the end.
+    /// Where the next page continues: this page is complete up to this key, and more keys may follow. The key may be
+    /// greater than the last entry, and there may be no entries at all, because a page also ends after 4 MiB of values,
+    /// or after many deleted or corrupt records. `nil` on the last page.
     public var reach: Key?
-    /// Partitions that could not be asked: their keys are missing from this page.
+    /// The partitions that could not be read. Their keys are missing from this page.
     public var incomplete: [PartitionID]
     /// Whether the page is incomplete while a disk in the cluster is full. A value that no write quorum has space for
     /// stays uncommitted, and until it is deleted or stored, its partition cannot be listed.
@@ -207,7 +212,7 @@ public struct ListReply: Hashable, Sendable {
         self.incomplete = incomplete
     }
 
-    /// The answer of a node that can't say anything about any partition.
+    /// The reply of a node that cannot list any partition.
     static func nothing(of partitions: Int) -> ListReply {
         ListReply(entries: [], reach: nil, incomplete: (0..<partitions).map { PartitionID(UInt16($0)) })
     }
@@ -247,22 +252,22 @@ public struct ReplicasReply: Hashable, Sendable {
     }
 }
 
-/// A node's status as seen by itself.
+/// A node's own view of its status.
 public struct NodeStatus: Hashable, Sendable {
     public var name: String
-    /// `nil` until the controller has given one.
+    /// `nil` until the controller has assigned one.
     public var id: NodeID?
     public var clusterName: String
     /// `nil` while the node has no cluster map.
     package var clusterID: UInt64?
     public var mapEpoch: UInt64
     public var backend: String
-    /// `false` when the node can't make writes durable, or belongs to no cluster yet.
+    /// `false` if the node cannot make writes durable, or has not joined a cluster yet.
     public var isReady: Bool
-    /// Problems in sentences for a person; empty when all is well.
+    /// Human-readable descriptions of problems; empty if the node is healthy.
     public var reasons: [String]
     public var reasonCodes: [String] = []
-    /// The number of partitions that this node is a member of.
+    /// The number of partitions that have a replica on this node.
     public var replicas: Int
     public var leading: Int
     /// The number of partitions without a leader known to this node.
@@ -274,17 +279,17 @@ public struct NodeStatus: Hashable, Sendable {
     public var bytesFree: UInt64
     public var overlayBytes: Int
     public var journalDurable: UInt64
-    /// Counters since the start of the process, with names of `a-z0-9_` without a prefix.
+    /// Counters since the start of the process. Their names consist of `a-z0-9_` and have no prefix.
     public var counters: [Counter]
-    /// Figures that are specific to the backend.
+    /// Backend-specific statistics.
     public var backendFigures: [Counter]
-    /// Figures that rise and fall, with names of `a-z0-9_` without a prefix.
+    /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and have no prefix.
     public var gauges: [Counter]
     /// The problems in `reasons` that have a stable code.
     package var conditions: [NodeCondition] = []
     /// The duration of the longest disk stall in progress.
     package var stallMilliseconds: UInt64 = 0
-    /// See `BackendLabel.name`; `nil` stands for `backend`.
+    /// See `BackendLabel.name`; `nil` means the same as `backend`.
     package var backendName: String?
     /// At most `bytesOnDisk`.
     package var bytesReusable: UInt64 = 0

@@ -7,7 +7,7 @@ public struct NodeSettings: Sendable {
     public var clusterName: String
     public var policy: ReplicationPolicy
     public var partitions: Int
-    /// The `host:port` that clients, the controller and peers are told.
+    /// The `host:port` that is advertised to clients, the controller and peers.
     public var address: String
     public var peerAddress: String
     /// `host:port` of the admin API, if this node can run the embedded controller.
@@ -20,17 +20,18 @@ public struct NodeSettings: Sendable {
     package var isolatesZones: Bool = false
     /// The node's share of replicas relative to other nodes; `nil` is the standard weight.
     public var weight: Int?
-    /// The type of the backend, for people.
+    /// The backend's type, for display.
     public var backend: String
     /// Takes precedence over `backend`. Called on any thread for each heartbeat and status; it must not block.
     package var currentBackend: (@Sendable () -> BackendLabel)?
     public var heartbeatMilliseconds: UInt64
     public var maximumValueLength: Int
-    /// The limit of client operations that wait or run at the same time; further ones are refused as overloaded.
+    /// The maximum number of client operations that are queued or running. Further ones are rejected as overloaded.
     public var maximumOperations: Int
     public var version: String
     public var machine: MachineSettings
-    /// Whether a second replica confirms the versions on which this node decides operations as a leader.
+    /// Whether a second replica confirms the versions on which this node, as the leader, bases the outcomes of
+    /// operations.
     public var verifiesReads = true
     /// The memory for the queues of all backup scans, in bytes.
     package var backupBytes = 512 << 20
@@ -61,7 +62,7 @@ public struct NodeSettings: Sendable {
 
     var backendLabel: BackendLabel { currentBackend?() ?? BackendLabel(type: backend) }
 
-    /// The key of the digests' hash: the same on every node of a cluster, and known before the cluster's id is.
+    /// The hash key for digests. It is the same on every node of a cluster, and is known before the cluster ID is.
     public var digestSeed: UInt64 {
         clusterName.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }
@@ -69,6 +70,6 @@ public struct NodeSettings: Sendable {
 
 /// The link to the controller: one call per heartbeat.
 public protocol ControllerLink: Sendable {
-    /// - Throws: when the controller can't be reached or does not answer in time; the node works on without it.
+    /// - Throws: if the controller is unreachable or does not respond in time. The node keeps serving without it.
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply
 }

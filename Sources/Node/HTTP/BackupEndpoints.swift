@@ -85,7 +85,7 @@ struct BackupEndpoints {
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {
         let query = try QueryParameters(request.query, known: known + ["node"])
         try query.checkNode(service)
-        // It precedes the prefix in an audit record, and must not be able to forge or displace that.
+        // This value precedes the prefix in an audit record, and must not be able to forge or displace the prefix.
         let selection: [UInt8] = query.bytes("partitions") ?? []
         guard selection.count <= 32, selection.allSatisfy("0123456789abcdef,-~".utf8.contains) else {
             throw Problem.badRequest(

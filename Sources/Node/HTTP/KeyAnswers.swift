@@ -5,13 +5,13 @@ internal import KVOperations
 internal import KVProtocols
 internal import NIOCore
 
-/// Answers to requests for a key, as documents.
+/// Builds the response documents for requests for a key.
 extension KeyRequest {
-    /// Converts the outcome of an operation to the client's answer.
-    /// - Throws: the problem for a failure; it names the leader, if one decided it.
+    /// Converts the outcome of an operation to the client's response.
+    /// - Throws: the `Problem` for a failure; it names the leader, if one decided the outcome.
     /// - Parameters:
-    ///   - path: the way of a write, as the leader saw it.
-    ///   - node: who was asked.
+    ///   - path: the path of a write, as seen by the leader.
+    ///   - node: the node that received the request.
     func document(
         of answer: Answer, to operation: Operation, path: WritePath? = nil, by node: String = ""
     ) throws(Problem) -> Document {
@@ -35,8 +35,8 @@ extension KeyRequest {
         }
     }
 
-    /// The answer to a get that found this record.
-    /// - Throws: 412 when `If-Match` names another version.
+    /// The response to a get that found this record.
+    /// - Throws: 412 if `If-Match` names another version.
     func document(of record: Record, leader: String?) throws(Problem) -> Document {
         if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
             throw try explained(StatusMapping.conditionFailed(record.version), record.version)
@@ -72,8 +72,8 @@ extension KeyRequest {
         return document
     }
 
-    /// Explains a weak tag in `If-Match`, which never matches (RFC 9110, 13.1.1). It comes from an answer that a proxy
-    /// has changed; without the explanation the message would name exactly the version that the client sent.
+    /// Explains a weak tag in `If-Match`, which never matches (RFC 9110, 13.1.1). Such a tag comes from a response that
+    /// a proxy has changed. Without the explanation, the message would name exactly the version that the client sent.
     private func explained(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
         guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
         var problem = problem
@@ -96,12 +96,12 @@ extension KeyRequest {
         return json.finishBytes()
     }
 
-    /// The answer to a delete: 204 even when the key had no value, because the requested state holds.
+    /// The response to a delete: 204 even if the key had no value, because the requested state holds.
     private func deleted(_ leader: String?) -> Document { Document(.noContent, leader: leader) }
 }
 
 extension JSONWriter {
-    /// The members that describe a record; `expires_at` in milliseconds since 1970.
+    /// Writes the fields that describe a record. `expires_at` is in milliseconds since 1970.
     mutating func record(_ record: Record, withValue: Bool) {
         if withValue, let value = record.value { self.value(value) }
         name("version")
@@ -112,7 +112,7 @@ extension JSONWriter {
         }
     }
 
-    /// The way of a write; its times only where the node that was asked leads the key.
+    /// Writes the path of a write. Its times are included only if the node that received the request leads the key.
     mutating func path(_ path: WritePath?, asked: String, leader: String?) {
         name("path")
         beginObject()

@@ -7,14 +7,14 @@ internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
-/// The hot path of `/kv/{key}`: get, head, put or delete with a short body and no parameter but `timeout`. It leads
-/// from the connection's bytes to the node's core and back without a task.
+/// The hot path of `/kv/{key}`: get, head, put or delete with a short body and no parameter but `timeout`. A request
+/// goes from the connection's bytes to the node's core and back without creating a task.
 struct KeyFastPath: FastPath {
     let service: KeyService
     let bounds: BodyBounds
 
-    /// The maximum length of a body on this path. The general path handles longer ones, and keeps no more of them in
-    /// memory than it must.
+    /// The maximum length of a body on this path. The general path handles longer bodies, and buffers no more of them
+    /// than necessary.
     let maximumBodyLength = 64 << 10
 
     func takes(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }

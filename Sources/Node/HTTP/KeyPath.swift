@@ -1,8 +1,9 @@
 internal import KVHTTP
 internal import KVProtocols
 
-/// The form of keys in paths: percent-decoded once, several segments allowed, nothing normalised. `POST` to a path that
-/// ends in `/increment` increments the key before it; a key that itself ends so is reached by the other methods.
+/// The encoding of keys in paths: percent-decoded once, with several segments allowed and no normalization. `POST` to a
+/// path that ends in `/increment` increments the key before that suffix. A key that itself ends in `/increment` is
+/// accessible with the other methods.
 enum KeyPath {
     static func key(_ raw: Substring.UTF8View) throws(Problem) -> Key {
         guard let bytes = percentDecoded(raw) else {
@@ -21,16 +22,16 @@ enum KeyPath {
     }
 }
 
-/// The limits for the lengths of bodies, in bytes.
+/// The limits on body lengths, in bytes.
 struct BodyBounds {
     let value: Int
     /// The limit for any body. JSON escapes make a value longer; a value of mostly escapes that does not fit must be
     /// sent raw.
     let json: Int
-    /// For a raw value. The records of Redis databases must be restorable, so `json` does not limit them.
+    /// The limits for a raw value. The records of Redis databases must be restorable, so `json` does not limit them.
     let raw: ValueLimits
 
-    /// By default there is room for a value as base64 in JSON, and as much again for small ones in a batch.
+    /// By default, a body has space for one value as base64 in JSON, and as much again for small values in a batch.
     init(_ limits: ValueLimits, maximumBodyLength: Int?) {
         json = maximumBodyLength ?? 2 * limits.ordinary + 1 << 20
         value = min(limits.ordinary, json)

@@ -24,11 +24,11 @@ struct KeyRequest {
     let timeout: Int
     /// Whether only this node's own data is requested.
     let isLocal: Bool
-    /// Whether all nodes know the tags of JSON forms.
+    /// Whether all nodes understand the entity tags of a value's JSON form.
     let formsHaveTags: Bool
-    /// Whether the answer to a write tells its way through the members.
+    /// Whether the response to a write includes its path through the replicas.
     let isTraced: Bool
-    /// The expiry time that a put states instead of a TTL, in milliseconds since 1970.
+    /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
     private let verb: Verb
     private var keepsExpiry: Bool = false
@@ -36,7 +36,7 @@ struct KeyRequest {
 
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
     init(_ head: borrowing RequestHead, service: KeyService) throws(Problem) {
-        // Works on bytes, because finding the end of a character takes long.
+        // Works on bytes, because finding character boundaries is slow.
         let rest = head.path.utf8.dropFirst(KeyRequest.path.utf8CodeUnitCount)
         switch head.method {
         case .get, .head: verb = .get
@@ -82,7 +82,7 @@ struct KeyRequest {
         }
     }
 
-    /// `curl -d` sends a form's content type, which counts as JSON.
+    /// `curl -d` sends a form's content type, which is treated as JSON.
     private static let rawBodyHint: String = "; send a raw value with Content-Type: application/octet-stream"
 
     /// The timeout if the query has no other parameter, as in most requests of the client libraries.
@@ -111,7 +111,7 @@ struct KeyRequest {
         }
     }
 
-    /// The operation, and whether its value keeps the expiry of the one before.
+    /// The operation, and whether its value keeps the previous value's expiry.
     /// - Throws: 400 or 415 for an invalid body or condition.
     func call(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {
@@ -162,7 +162,7 @@ extension QueryParameters {
         }
     }
 
-    /// Checks that the request names no other node.
+    /// Checks that the request is not addressed to another node.
     func checkNode(_ service: KeyService) throws(Problem) {
         guard let node = try text("node"), node != service.name else { return }
         throw .badRequest(

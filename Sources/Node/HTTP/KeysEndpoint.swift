@@ -5,7 +5,7 @@ internal import KVNode
 internal import KVProtocols
 internal import KVService
 
-/// `GET /keys`: a page of keys in ascending order of bytes, optionally with names up to a delimiter grouped.
+/// `GET /keys`: a page of keys in ascending byte order, optionally grouped by their prefix up to a delimiter.
 struct KeysEndpoint {
     static let defaultLimit = 100
 

@@ -5,7 +5,7 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVService
 
-/// An operation as clients write it in the lists of `/batch` and `/txn`.
+/// An operation as it appears in the lists of `/batch` and `/txn`.
 struct NamedOperation: Sendable {
     let name: String
     let key: Key
@@ -86,7 +86,7 @@ extension JSONScanner {
 }
 
 extension JSONWriter {
-    /// Writes what became of one operation of a list. A problem that `answer` throws is written as its result.
+    /// Writes the result of one operation in a list. If `answer` throws a `Problem`, that is written as the result.
     mutating func result(
         of item: NamedOperation, index: Int? = nil, leader: String? = nil, _ answer: () throws(Problem) -> Answer
     ) {

@@ -8,22 +8,23 @@ public import Logging
 public import NIOCore
 public import ServiceLifecycle
 
-/// The HTTP interface of one node: keys, lists, batches, replicas, health, metrics.
+/// The HTTP API of one node: keys, listings, batches, replicas, health and metrics.
 ///
-/// HTTP/1.1 only. It keeps no state beyond metrics, and queries the service for everything.
+/// HTTP/1.1 only. It keeps no state except metrics, and queries the service for everything.
 public struct NodeHTTPServer: Service {
     private let server: HTTPServer
     private let service: KeyService
 
     /// - Parameters:
-    ///   - port: 0 takes any free port.
-    ///   - hosts: the names by which clients may call this server.
-    ///   - security: clients' access rights.
-    ///   - maximumBodyLength: the limit for a request's body, in bytes; longer ones are answered with 413. By default
-    ///     twice the longest value and 1 MiB more.
-    ///   - maximumStreams: how many watches may be open at once.
-    ///   - usesFastPath: `false` sends every request the general way, with the same answers for more processor time.
-    ///   - onBound: called once with the port, when the server listens and before it answers.
+    ///   - port: 0 selects any free port.
+    ///   - hosts: the host names by which clients may address this server.
+    ///   - security: the clients' permissions.
+    ///   - maximumBodyLength: the limit for a request body, in bytes; longer ones are rejected with 413. The default is
+    ///     twice the maximum value length plus 1 MiB.
+    ///   - maximumStreams: how many watches may be open concurrently.
+    ///   - usesFastPath: `false` sends every request through the general path, which gives the same responses but uses
+    ///     more CPU time.
+    ///   - onBound: called once with the port, when the server is listening and before it responds to any request.
     public init(
         service: any NodeService, host: String, port: Int, limits: HTTPServerLimits = HTTPServerLimits(),
         hosts: AcceptedHosts = AcceptedHosts(), security: ServerSecurity = .none, maximumBodyLength: Int? = nil,
@@ -59,12 +60,12 @@ public struct NodeHTTPServer: Service {
             onBound: onBound)
     }
 
-    /// Makes clients open new connections, which may lead to other nodes. To be called when the process was told to
-    /// stop and still serves.
+    /// Makes clients open new connections, which may go to other nodes. Call at the start of a shutdown, while the
+    /// process is still serving.
     public func windDown() { server.windDown() }
 
-    /// Serves until graceful shutdown, which finishes the requests in progress and ends watches, or until cancelled.
-    /// - Throws: `HTTPServerError` when the server can't listen on the address.
+    /// Serves until cancelled, or until a graceful shutdown, which finishes the requests in progress and ends watches.
+    /// - Throws: `HTTPServerError` if the server cannot listen on the address.
     public func run() async throws {
         try await withGracefulShutdownHandler {
             try await server.run()

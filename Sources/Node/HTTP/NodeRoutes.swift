@@ -6,8 +6,8 @@ internal import KVService
 
 extension Routes {
     /// The routes of a node.
-    /// - Parameter usesFastPath: `false` sends every request the general way, with the same answers for more processor
-    ///   time.
+    /// - Parameter usesFastPath: `false` sends every request through the general path, which gives the same responses
+    ///   but uses more CPU time.
     init(_ service: KeyService, controllerURL: String?, maximumBodyLength: Int?, usesFastPath: Bool) {
         let bounds = BodyBounds(service.valueLimits, maximumBodyLength: maximumBodyLength)
         let key = KeyEndpoint(service: service, bounds: bounds)
@@ -29,7 +29,7 @@ extension Routes {
             Route(
                 "/ttl/*", label: "kv", access: writing, inputs: RouteInputs.ttl,
                 respond: TTLEndpoint(service: service).respond),
-            // Lists of gets are reads; the service checks the rights for each operation.
+            // A list of gets is a read, so the service checks the permissions for each operation.
             Route(
                 "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? batch : nil, respond: batch.respond),
@@ -62,7 +62,8 @@ extension Routes {
 }
 
 extension Route {
-    /// The same route, with the node's name in its answers and the service's errors as problem documents.
+    /// The same route, but it adds the node's name to its responses and converts the service's errors to problem
+    /// documents.
     fileprivate func named(_ node: String) -> Route {
         let servedBy = HTTPField(name: .kvServedBy, value: node)
         return answering { request, respond in

@@ -22,7 +22,7 @@ struct PrefixEndpoint {
 
     func delete(_ request: RequestContext) async throws -> Response {
         let query = try QueryParameters(request.query, known: Self.parameters + ["all", "dry_run"])
-        // `all=` may come from an unset variable, just as `prefix=` may.
+        // An empty `all=` may come from an unset variable, just as an empty `prefix=` may.
         let allowsAll = try query.boolean("all") == true && query.bytes("all") != []
         guard allowsAll || query.bytes("prefix")?.isEmpty == false else {
             throw Problem.badRequest(
@@ -61,7 +61,7 @@ struct PrefixEndpoint {
         return Document(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
-    /// A key, which follows a NUL and the number of the pass if there are several.
+    /// Encodes the last key. If there are several passes, a NUL and the number of the pass precede it.
     private static func cursor(_ progress: PrefixProgress) -> [UInt8] {
         let bytes = (progress.pass == .only ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
         return bytes.isEmpty ? start : Base64.encodeURLSafe(bytes)

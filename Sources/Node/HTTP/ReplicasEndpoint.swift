@@ -5,7 +5,7 @@ internal import KVNode
 internal import KVProtocols
 internal import KVService
 
-/// `GET /replicas?key=` shows what each member of the key's partition holds.
+/// `GET /replicas?key=` shows the key's record on each replica of its partition.
 struct ReplicasEndpoint {
     let service: KeyService
 
@@ -26,7 +26,7 @@ struct ReplicasEndpoint {
         return Response(status: .ok, headers: headers, body: body(key, reply))
     }
 
-    /// Compares the members with the leader, or with the newest record when the leader's is unavailable.
+    /// Compares each replica's record with the leader's, or with the newest record if the leader's is unavailable.
     private func body(_ key: Key, _ reply: ReplicasReply) -> ResponseBody {
         let leader = reply.replicas.first { $0.isLeader && ($0.state == .ok || $0.state == .missing) }
         let newest = reply.replicas.compactMap(\.record).max { $0.version < $1.version }

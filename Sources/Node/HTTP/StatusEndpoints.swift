@@ -25,7 +25,7 @@ struct StatusEndpoints {
         return try JSON.response(document)
     }
 
-    /// Answers with 503 when the node can't serve.
+    /// Responds with 503 if the node cannot serve.
     func health(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
         var document = NodeHealthDocument(

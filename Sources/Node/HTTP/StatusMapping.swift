@@ -10,16 +10,16 @@ package import KVService
 ///
 /// | outcome | status |
 /// |---|---|
-/// | transacted | 200 |
-/// | written | 200, 201 when `If-None-Match: *` created the key |
-/// | value | 200 |
-/// | absent | 404 for a read, 204 for a delete |
-/// | conditionFailed | 412 with the current `ETag` |
-/// | notANumber | 409 |
-/// | refused | 503, 507 or 413: nothing was or will be written |
-/// | unknown | 504, the write may take effect now, later or never |
+/// | `transacted` | 200 |
+/// | `written` | 200, 201 when `If-None-Match: *` created the key |
+/// | `value` | 200 |
+/// | `absent` | 404 for a read, 204 for a delete |
+/// | `conditionFailed` | 412 with the current `ETag` |
+/// | `notANumber` | 409 |
+/// | `refused` | 503, 507 or 413: nothing was or will be written |
+/// | `unknown` | 504, the write may take effect now, later or never |
 package enum StatusMapping {
-    /// The outcomes that are not problems.
+    /// The successful outcomes.
     package enum Success {
         case written(HTTPResponse.Status, Version, acks: Int, required: Int, value: Int64?)
         case value(Record)
@@ -27,7 +27,7 @@ package enum StatusMapping {
         case nothingToDelete
     }
 
-    /// - Throws: the problem for a failed outcome.
+    /// - Throws: the `Problem` for a failed outcome.
     package static func success(of answer: Answer, to operation: Operation) throws(Problem) -> Success {
         switch answer.outcome {
         case .value(let record):
@@ -55,7 +55,7 @@ package enum StatusMapping {
         }
     }
 
-    /// - Throws: the problem when nothing was done, or the outcome is unknown.
+    /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction
     ) throws(Problem) -> (isCommitted: Bool, outcomes: [Outcome]) {

@@ -9,8 +9,8 @@ internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
-/// `POST /txn` compares some keys and then runs one of two lists of operations, all or nothing, at one moment. All keys
-/// have the same slot. Short requests take the fast path.
+/// `POST /txn` compares some keys and then runs one of two lists of operations, atomically and at a single point in
+/// time. All keys must have the same slot. Short requests take the fast path.
 struct TransactionEndpoint: FastPath {
     let service: KeyService
     let bounds: BodyBounds
@@ -78,7 +78,7 @@ struct TransactionEndpoint: FastPath {
 }
 
 extension TransactionBody {
-    /// - Throws: the problem when nothing was done, or nobody knows.
+    /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> Document {
         let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
         var json = JSONWriter(capacity: 64 + outcomes.count * 128)
@@ -98,7 +98,7 @@ extension TransactionBody {
 
 /// The body of a request: `{"if": […], "then": […], "else": […]}`, each optional.
 struct TransactionBody {
-    /// Room for as many keys as are allowed, and for values of which every byte is escaped.
+    /// Enough for the maximum number of keys, and for values in which every byte is escaped.
     static let maximumLength = 8 << 20
 
     private(set) var tests: [Transaction.Test] = []

@@ -9,11 +9,11 @@ struct ValueBody {
     var value: [UInt8]
     /// The time to live in seconds.
     var ttl: Double?
-    /// The value expires when the one before would have.
+    /// Whether the value keeps the previous value's expiry.
     var keepsExpiry = false
 
-    /// Whether a body of this media type is a JSON document about the value; any other is the value itself.
-    /// `application/x-www-form-urlencoded` counts as JSON, because it is curl's default.
+    /// Whether a body of this media type is a JSON document that describes the value. Any other body is the value
+    /// itself. `application/x-www-form-urlencoded` is treated as JSON, because it is curl's default.
     static func isJSON(_ mediaType: String?) -> Bool {
         mediaType == "application/json" || mediaType == "application/x-www-form-urlencoded"
     }
@@ -40,8 +40,8 @@ struct ValueBody {
         }
     }
 
-    /// Refuses a document that describes a value but has no JSON type: many HTTP libraries send none by default, and
-    /// storing the document's text is never intended.
+    /// Rejects a document that describes a value but has no JSON content type. Many HTTP libraries send none by
+    /// default, and storing the document's text is never intended.
     private static func requireType(of body: ByteBuffer) throws(Problem) {
         guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return }
         do { _ = try parse(body) } catch { return }
@@ -87,13 +87,13 @@ struct ValueBody {
     }
 }
 
-/// The members that describe a value, wherever they appear in JSON.
+/// The JSON fields that describe a value, wherever they appear.
 struct ValueMembers {
     private var text: [UInt8]?
     private var isBase64: Bool?
     private(set) var ttl: Double?
 
-    /// Reads the value of member `name`; `false` for any other member.
+    /// Reads the value of the field `name`. Returns `false` if it is not one of these fields.
     mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) -> Bool {
         switch name {
         case "value":

@@ -8,13 +8,13 @@ internal import KVProtocols
 internal import KVService
 internal import NIOCore
 
-/// `GET /watch`: every change of a key, or of keys under a prefix, as server-sent events, from any node.
+/// `GET /watch`: streams every change of a key, or of the keys under a prefix, as server-sent events, from any node.
 ///
-/// - `put`, `delete`, `expire`: a change that is durable on a write quorum; changes of one key come in order.
-/// - `reset`: from now on every change is sent; `GET /keys` gives the current state. Comes before the first change, and
-///   again when changes were lost.
-/// - `heartbeat`: once a second, and sooner after changes. Its id holds the client's position: sent back as
-///   `Last-Event-ID` to any node, it resumes the stream there. Events after the last id are repeated.
+/// - `put`, `delete`, `expire`: a change that is durable on a write quorum. The changes of one key arrive in order.
+/// - `reset`: every change from now on is sent, and `GET /keys` returns the current state. It is sent before the first
+///   change, and again if changes were lost.
+/// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending it as
+///   `Last-Event-ID` to any node resumes the stream from there. Events after the last ID are repeated.
 struct WatchEndpoint {
     private struct NoMemory: Error {}
 

@@ -1,7 +1,8 @@
 package import KVHTTP
 package import KVNode
 
-/// Decides when a watch's stream reports its position, and encodes it. A client can resume there at any node.
+/// Decides when a watch's stream reports its position, and encodes it. A client can resume from that position on any
+/// node.
 package struct WatchPositions {
     /// A reset or a heartbeat.
     package struct Mark {
@@ -18,10 +19,10 @@ package struct WatchPositions {
     private let heartbeat: Duration
     private var wasBehind: Bool = false
     private var beatAt = ContinuousClock.now
-    /// When the next id is due. After a broken connection the events behind the last id are repeated, so a short id is
-    /// sent often.
+    /// When the next ID is due. After a broken connection, the events that followed the last ID are repeated, so IDs
+    /// are sent often if they are short.
     private var idAt = ContinuousClock.now
-    /// Whether changes were sent after the last id.
+    /// Whether changes were sent after the last ID.
     private var hasChanges: Bool = false
     private var lastCursor: WatchCursor?
     /// The position after the changes so far.
@@ -33,7 +34,7 @@ package struct WatchPositions {
         self.heartbeat = heartbeat
     }
 
-    /// The position that a client sends back.
+    /// Parses the position that a client sends to resume.
     package static func cursor(_ text: String?) throws(Problem) -> WatchCursor? {
         guard let text, !text.isEmpty else { return nil }
         guard let cursor = Base64.decodeURLSafe(Array(text.utf8)).flatMap({ WatchCursor(bytes: $0) }) else {

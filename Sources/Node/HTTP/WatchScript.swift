@@ -6,11 +6,11 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Writes one stream: the changes, and now and then the position.
+/// Writes the events of one stream: the changes and, periodically, the position.
 final class WatchScript: Sendable {
     private let values: Bool
     private let reportsProgress: Bool
-    /// The stream's task and its shortcut take turns with it.
+    /// Locked because both the stream's task and its shortcut use it, one at a time.
     private let positions: Mutex<WatchPositions>
 
     init(values: Bool, reportsProgress: Bool, positions: WatchPositions) {
@@ -62,7 +62,7 @@ final class WatchScript: Sendable {
         }
         json.endObject()
         var line: [UInt8] = json.finishBytes()
-        line.removeLast()  // the line end
+        line.removeLast()  // the newline
         return line
     }
 }

@@ -4,7 +4,7 @@ package import KVOperations
 package import KVProtocols
 package import KVSecurity
 
-/// Checks permissions and limits for the requests of `kv snapshot`. Safe from any thread.
+/// Checks permissions and limits for the requests of `kv snapshot`. Thread-safe.
 package final class BackupService: Sendable {
     /// Far below the protocol's limit, so that elections and recoveries can continue from there.
     package static let floors = 1...(1 << 61)
@@ -25,7 +25,7 @@ package final class BackupService: Sendable {
     /// A floor affects all keys, so it needs write permission for all keys.
     package func mayRaiseVersions(_ grant: Grant) -> Bool { grant.rights >= .write && grant.prefix.isEmpty }
 
-    /// The next page of a point-in-time scan. Conditions that the client can wait out are thrown.
+    /// The next page of a point-in-time scan. Temporary conditions, which the client can retry, are thrown as errors.
     package func page(
         of partition: Int, _ request: BackupRequest, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> BackupReply {
@@ -47,7 +47,7 @@ package final class BackupService: Sendable {
     }
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
-        // A client must not claim the priority for itself.
+        // A client must not be able to choose its own priority.
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
         if request.cursor == nil {
             var start = request

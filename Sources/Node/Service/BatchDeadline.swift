@@ -1,4 +1,4 @@
-/// The time that all operations of a batch share.
+/// The deadline that all operations of a batch share.
 struct BatchDeadline: Sendable {
     private let end: ContinuousClock.Instant
     /// A write that starts later than this would probably end with an unknown outcome.
@@ -9,7 +9,7 @@ struct BatchDeadline: Sendable {
         lastStart = end - min(.milliseconds(milliseconds) / 10, .milliseconds(100))
     }
 
-    /// The timeout of an operation that starts now; `nil` if it is too late for one.
+    /// The timeout of an operation that starts now; `nil` if it is too late to start one.
     func millisecondsForOperation(at now: ContinuousClock.Instant) -> Int? {
         now < lastStart ? Int(((end - now) / .milliseconds(1)).rounded(.up)) : nil
     }

@@ -5,22 +5,22 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Runs the operations of one batch concurrently under one deadline, without a task for each. Safe from any thread, for
-/// one consumer.
+/// Runs the operations of one batch concurrently under one deadline, without a task for each. Thread-safe, but supports
+/// only one consumer.
 package final class BatchRun: Sendable {
     /// `answer` is `nil` for a get whose value no longer fits into the response.
     package typealias Result = (index: Int, answer: Answer?)
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
-    /// The operations in flight, unless they are all stalled.
+    /// The maximum number of operations in flight, unless they are all stalled.
     static let window: Int = 64
     /// Another window starts after this time without a result, so that an unavailable partition cannot hold up the
     /// other keys.
     private static let stall: Duration = .milliseconds(100)
 
     private struct State {
-        /// Operations that do not follow another one and have not started.
+        /// Operations that have not started and do not have to wait for another one.
         var unstarted: ArraySlice<Int>
         var ready: [Int] = []
         var isSubmitting: Bool = false
@@ -108,7 +108,7 @@ package final class BatchRun: Sendable {
         return (firsts, successors)
     }
 
-    /// Passes on the new results when all operations have finished or, after `hurry`, as soon as there is one.
+    /// Delivers the new results when all operations have finished or, after `hurry`, as soon as there is one.
     /// - Parameter consumer: called once, on any thread. It must not block.
     package func takeResults(_ consumer: @escaping Consumer) { update { $0.consumer = consumer } }
 
@@ -124,7 +124,7 @@ package final class BatchRun: Sendable {
         if let delivery { delivery.consumer(delivery.results, delivery.isLast) }
     }
 
-    /// One caller at a time loops here, because an operation may finish before `submit` returns.
+    /// Only one caller at a time runs this loop, because an operation may finish before `submit` returns.
     private func submitReady() {
         guard state.locked({ !$0.ready.isEmpty && !exchange(&$0.isSubmitting, with: true) }) else { return }
         while true {

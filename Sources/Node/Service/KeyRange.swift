@@ -3,7 +3,8 @@ internal import KVProtocols
 
 /// The keys from `start` up to, but not including, `end`, in byte order.
 ///
-/// The node that a client calls applies it to the leaders' pages, so the other nodes need not know ranges.
+/// The node that receives the client's request applies the range to the leaders' pages, so other nodes need no support
+/// for ranges.
 package struct KeyRange: Sendable {
     package static let all = KeyRange(before: nil, end: nil)
 
@@ -16,8 +17,8 @@ package struct KeyRange: Sendable {
         self.end = end
     }
 
-    /// An empty bound is no bound.
-    /// - Throws: `badParameter` unless the others are valid keys.
+    /// An empty bound means unbounded.
+    /// - Throws: `badParameter` if a non-empty bound is not a valid key.
     package init(start: [UInt8], end: [UInt8]) throws(ServiceError) {
         func bound(_ bytes: [UInt8], _ name: String) throws(ServiceError) -> Key? {
             do { return bytes.isEmpty ? nil : try Key(validating: bytes) } catch {

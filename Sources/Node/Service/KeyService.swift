@@ -5,10 +5,11 @@ package import KVProtocols
 public import KVSecurity
 internal import Synchronization
 
-/// A node's key operations, for front ends of any protocol. Safe from any thread.
+/// A node's key operations, for front ends of any protocol. Thread-safe.
 ///
-/// Every method that touches keys takes the client's grant and checks permissions and limits itself, and the node is
-/// private. All listeners of a node share one service, so its limits apply to them together.
+/// Every method that accesses keys takes the client's grant and checks permissions and limits itself. The node is
+/// private, so these checks cannot be bypassed. All listeners of a node share one service, so its limits apply to them
+/// together.
 ///
 /// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
 /// service reserves memory in it for the values that it returns, and the front end adds the cost of its encoding.
@@ -164,7 +165,8 @@ public final class KeyService: Sendable {
         try rules.check(batch: operations, timeout: timeout, grant)
         // The results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
-        // Where values can be very large, fewer are in flight. An unordered batch stands for separate requests.
+        // If values can be very large, fewer operations are in flight. An unordered batch is treated like separate
+        // requests.
         var window: Int = BatchRun.window
         if isOrdered {
             let longest: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
@@ -196,7 +198,7 @@ public final class KeyService: Sendable {
     }
 
     /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.
-    /// - Parameter expansion: the worst ratio of a value's encoded length to its own.
+    /// - Parameter expansion: the worst-case ratio of a value's encoded length to its raw length.
     package func transact(
         _ transaction: Transaction, timeout: Int, as grant: Grant, lease: MemoryLease, expansion: Int,
         completion: @escaping @Sendable (Outcome) -> Void
@@ -220,7 +222,8 @@ public final class KeyService: Sendable {
     }
 
     /// Counts or deletes the next keys with a prefix. It is not atomic.
-    /// - Returns: also a failure: a refusal if nothing was deleted, or the unknown outcome of a delete.
+    /// - Returns: the progress, and any failure: a rejection if nothing was deleted, or the unknown outcome of a
+    ///   delete.
     package func scan(
         _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .only, _ action: PrefixAction,
         timeout: Int, as grant: Grant
@@ -232,7 +235,7 @@ public final class KeyService: Sendable {
         return try await scan.run(from: PrefixProgress(after: after, pass: pass), deletes: action == .delete)
     }
 
-    /// One page of keys in byte order. It can be short or empty although more keys follow.
+    /// One page of keys in byte order. It can be short or empty even though more keys follow.
     package func list(
         _ query: ListingQuery, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> Listing {

@@ -2,11 +2,11 @@ internal import KVNode
 internal import KVOperations
 internal import KVProtocols
 
-/// A write that takes more than one step, or is followed on its way.
+/// A write that takes more than one step, or is traced.
 struct KeyWrite {
     let service: any NodeService
     let operation: Operation
-    /// The value expires when the one before would have.
+    /// Whether the value keeps the previous value's expiry.
     let keepsExpiry: Bool
     let isTraced: Bool
     /// In milliseconds.
@@ -37,7 +37,7 @@ struct KeyWrite {
             let unchanged = current.map { Condition.version([$0]) } ?? .absent
             let result = await send(.put(key, value: value, expiresAt: expiresAt, unchanged), left)
             guard case .conditionFailed = result.answer.outcome else { return result }
-            // Somebody wrote in between: the expiry may be another.
+            // A concurrent write changed the key, and possibly its expiry, so retry.
             left = Int((deadline - .now) / .milliseconds(1))
         }
         return (Answer(outcome: .refused(.timeout), leader: nil), nil)

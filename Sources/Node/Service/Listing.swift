@@ -3,7 +3,8 @@ package import KVProtocols
 
 /// One page of keys and groups, collected from one or more of the node's pages.
 package struct Listing: Sendable {
-    /// The maximum number of the node's pages. A listing with many groups or deleted keys continues at `next`.
+    /// The maximum number of the node's pages for one listing. A listing with many groups or deleted keys continues at
+    /// `next`.
     private static let maximumRounds = 32
 
     package private(set) var entries: [ListReply.Entry] = []
@@ -20,7 +21,7 @@ package struct Listing: Sendable {
     private let preview: Int?
     private var after: Key?
     private var hasMore = true
-    /// Whether a group or deleted keys used up the last page, so that another one may bring more.
+    /// Whether groups or deleted keys used up the node's last page, so that another page may add more entries.
     private var skipped = false
 
     init(_ query: ListingQuery, from node: any NodeService) async {
@@ -42,7 +43,7 @@ package struct Listing: Sendable {
     private mutating func add(_ page: ListReply) {
         incomplete.formUnion(page.incomplete)
         hasMore = page.reach != nil
-        // Whole values fill the service's pages, where this one holds their beginnings.
+        // With a preview, the node's pages fill up with whole values, while this page holds only their first bytes.
         skipped = page.entries.isEmpty || preview != nil
         for entry in page.entries {
             guard let group = group(of: entry.key) else {
@@ -68,14 +69,14 @@ package struct Listing: Sendable {
     private mutating func cut(_ entry: ListReply.Entry) -> ListReply.Entry {
         sizes.append(entry.record.value?.count ?? 0)
         guard let preview, let value = entry.record.value, value.count > preview else { return entry }
-        // Not amid a character, which has up to four bytes: the rest of a text stays text.
+        // Avoids cutting inside a UTF-8 character, which has up to four bytes, so that truncated text stays valid.
         let end = (max(1, preview - 3)...preview).last { value[$0] & 0xC0 != 0x80 }
         var entry = entry
         entry.record.value = Array(value[..<(end ?? preview)])
         return entry
     }
 
-    /// The key's beginning up to the first delimiter after the prefix, which it shares with others.
+    /// The key's group: its bytes up to and including the first delimiter after the prefix.
     private func group(of key: Key) -> [UInt8]? {
         guard let delimiter, key.bytes.count >= prefix.count + delimiter.count else { return nil }
         for start in prefix.count...(key.bytes.count - delimiter.count)
@@ -85,7 +86,7 @@ package struct Listing: Sendable {
         return nil
     }
 
-    /// The greatest key that starts with `group`: padded with the greatest characters of UTF-8.
+    /// The greatest key that starts with `group`, built by padding it with the greatest UTF-8 characters.
     static func last(in group: [UInt8]) -> Key {
         var bytes = group
         while bytes.count < Key.maximumLength {

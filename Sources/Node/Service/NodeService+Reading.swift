@@ -14,7 +14,7 @@ extension NodeService {
 }
 
 extension MemoryLease {
-    /// Reserves memory for the value of a get, or replaces the result with a refusal.
+    /// Reserves memory for the value of a get, or replaces the result with a rejection.
     func admit(_ answer: Answer) -> Answer {
         guard case .value = answer.outcome else { return answer }
         // The other fields are included, so that an admitted value is rarely rejected after it was encoded.

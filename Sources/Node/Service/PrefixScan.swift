@@ -8,7 +8,7 @@ package enum PrefixPass: UInt8, Sendable {
     case only = 0
     /// Deletes the keys that can be found, to free space.
     case freeing = 1
-    /// Starts again before the first incomplete page, and requires complete pages.
+    /// Restarts before the first incomplete page, and requires complete pages.
     case final = 2
 }
 
@@ -41,7 +41,7 @@ struct PrefixScan: Sendable {
     private let scans: ReadQueue
     /// No page starts after this time. It is early because clients give up on a read long before its timeout.
     private let lastPage: ContinuousClock.Instant
-    /// No delete starts after this time, because one that is cut short has an unknown outcome.
+    /// No delete starts after this time, because a delete that times out has an unknown outcome.
     private let lastDelete: ContinuousClock.Instant
     private let deadline: ContinuousClock.Instant
 
@@ -55,15 +55,17 @@ struct PrefixScan: Sendable {
         deadline = now + limit
     }
 
-    /// - Returns: also the failure, if a delete has an unknown outcome or a refusal prevented all progress. A refusal
-    ///   after some progress is left for the next request, so that an error never hides completed deletes.
+    /// - Returns: the progress, and the failure if a delete has an unknown outcome or a rejection prevented all
+    ///   progress. A rejection after some progress is left for the next request, so that an error never hides completed
+    ///   deletes.
     func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
         PrefixProgress, failure: Outcome?
     ) {
         var blocked: Blockage?
         var (progress, failure) = try await runPasses(from: start, deletes: deletes, blocked: &blocked)
         guard let blocked, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
-        // The next request may reach an older node, which knows no passes. It continues after the last complete page.
+        // The next request may reach an older node, which does not support passes. It continues after the last complete
+        // page.
         if progress.pass == .freeing { progress.after = blocked.after }
         progress.pass = .only
         guard progress != start || failure != nil else { throw blocked.error }
@@ -94,7 +96,7 @@ struct PrefixScan: Sendable {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
                 guard case .refused = failure, hasAdvanced else { return (progress, failure) }
-                // Keys that wait for space themselves must not hold up the deletes that make it.
+                // Keys whose deletes are waiting for space must not block the deletes that free it.
                 guard progress.pass == .freeing, progress.count > before else { break }
             }
             progress.after = page.reach
@@ -144,8 +146,8 @@ struct PrefixScan: Sendable {
         return failure
     }
 
-    /// The condition keeps a key that another client has deleted out of the count. It names the listed version first,
-    /// so that a delete that takes effect late cannot remove a newer value.
+    /// The condition excludes from the count a key that another client has deleted. The first attempt requires the
+    /// listed version, so that a delete that takes effect late cannot remove a newer value.
     private func delete(_ entry: ListReply.Entry) async -> Outcome {
         var condition = Condition.version([entry.record.version])
         while true {

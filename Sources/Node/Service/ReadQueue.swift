@@ -3,8 +3,8 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the concurrency of reads whose size is unknown until they have been loaded. Others wait in arrival order,
-/// unless their token has used its share; the server's connection limit bounds their number.
+/// Limits the concurrency of reads whose size is unknown until they have been loaded. Further reads wait in arrival
+/// order, unless their token has used up its share. The server's connection limit bounds the number of waiting reads.
 final class ReadQueue: Sendable {
     private struct Waiter {
         let ticket: UInt64
@@ -13,7 +13,7 @@ final class ReadQueue: Sendable {
 
     private struct State {
         var shares: Shares
-        /// By `Grant.reader`. No list is empty.
+        /// Keyed by `Grant.reader`. No list is empty.
         var waiting: [String?: [Waiter]] = [:]
         var tickets: UInt64 = 0
 

@@ -6,11 +6,11 @@ internal import Synchronization
 /// Limits the operations that read-only tokens have in flight through batches. A few connections could otherwise use
 /// up the node's limit.
 final class ReaderBatches: Sendable {
-    /// To be called after each operation.
+    /// Call after each operation.
     typealias Release = @Sendable (_ isLast: Bool) -> Void
 
     private let queue: ReadQueue = ReadQueue(concurrency: 16)
-    /// Short batches are counted by operation, so that a few stalled ones do not keep a whole batch's place.
+    /// Short batches are counted by operation, so that a few stalled operations do not occupy a whole batch's slot.
     private let operations: Mutex<Shares> = Mutex(Shares(limit: 1_024))
 
     /// Calls `start` when the batch may start, usually before this returns.

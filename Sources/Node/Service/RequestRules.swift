@@ -5,9 +5,9 @@ internal import KVSecurity
 
 /// Checks requests against permissions, limits and the cluster level, in that order.
 final class RequestRules: Sendable {
-    /// The time that the clock may step back between computing an expiry and checking it, in milliseconds.
+    /// How far the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockTolerance: UInt64 = 3_600_000
-    /// Backups leave out the keys of probes, so no lasting data may be stored among them. In milliseconds.
+    /// Backups omit the keys of probes, so no long-lived data may be stored under their prefix. In milliseconds.
     private static let longestProbeLife: UInt64 = 200_000
     private static let reservedPrefix = ServiceError(
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
@@ -61,7 +61,7 @@ final class RequestRules: Sendable {
         }
     }
 
-    /// Checks both branches, whichever will run.
+    /// Checks both branches, regardless of which one will run.
     func check(transaction: Transaction, timeout: Int, _ grant: Grant) throws(ServiceError) {
         let operations = transaction.then + transaction.otherwise
         for test in transaction.tests { try authorize(test.key.bytes, grant) }
@@ -89,7 +89,7 @@ final class RequestRules: Sendable {
     func check(prefix: [UInt8], isWrite: Bool, timeout: Int, _ grant: Grant) throws(ServiceError) {
         try authorize(prefix, isWrite: isWrite, grant)
         try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
-        // Part of a character would match keys that the client cannot have meant.
+        // A partial character would match keys that the client cannot have meant.
         guard isUTF8(prefix) else { throw ServiceError(.badParameter, "the prefix is not valid UTF-8") }
     }
 
@@ -164,7 +164,8 @@ final class RequestRules: Sendable {
     }
 
     private func requireOneSlot(_ keys: [Key]) throws(ServiceError) {
-        // With more partitions, keys that share one by chance are rejected too, or applications would fail at random.
+        // With several partitions, even keys that share a partition by chance are rejected. Otherwise applications
+        // would fail at random.
         guard !node.hasOnePartition else { return }
         guard let first = keys.first, let other = keys.first(where: { Slot(of: $0) != Slot(of: first) }) else { return }
         throw ServiceError(

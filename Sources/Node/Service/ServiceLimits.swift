@@ -7,7 +7,7 @@ package enum ServiceLimits {
     package static let maximumTTL = 3_153_600_000.0
 
     package static let batchOperations = 1_000
-    /// Each renewal writes the value again.
+    /// Limited because each renewal rewrites the value.
     package static let sessionValueBytes: Int = 64 << 10
     /// In seconds.
     package static let sessionTTLs: ClosedRange<Double> = 1...maximumTTL

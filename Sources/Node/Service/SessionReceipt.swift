@@ -2,10 +2,10 @@ internal import KVProtocols
 
 /// Identifies the record that a session last wrote, so that the server needs no session state.
 ///
-/// It holds the expiry and a hash of the value. A version would not do: a failover can change it, and a client that
-/// misses a response could not tell its own renewal from another writer's put.
+/// It holds the expiry and a hash of the value. A version would not work: a failover can change it, and a client that
+/// misses a response could not distinguish its own renewal from another writer's put.
 package struct SessionReceipt: Hashable, Sendable, LosslessStringConvertible {
-    /// Renewals add multiples of this many milliseconds to the expiry, by which they can be recognized.
+    /// Renewals add multiples of this many milliseconds to the expiry, which makes them recognizable.
     private static let step: UInt64 = 500
 
     /// In milliseconds since 1970.

@@ -15,7 +15,7 @@ struct TransactionRun: Sendable {
     let transaction: Transaction
     let valueLimits: ValueLimits
     let lease: MemoryLease
-    /// The worst ratio of a value's encoded length to its own.
+    /// The worst-case ratio of a value's encoded length to its raw length.
     let expansion: Int
     let completion: @Sendable (Outcome) -> Void
 

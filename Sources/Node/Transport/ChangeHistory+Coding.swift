@@ -2,7 +2,8 @@ internal import KVProtocols
 internal import KVReplication
 
 extension PeerSink {
-    /// The floor, or no version for `nil`; the ends; then the key, record and transaction of each change.
+    /// Writes the floor (no version if `history` is `nil`), the ends, and then the key, record and transaction of each
+    /// change.
     mutating func put(history: ChangeHistory?) {
         put(history?.floor)
         guard let history else { return }

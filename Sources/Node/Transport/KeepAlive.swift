@@ -1,9 +1,9 @@
 internal import NIOCore
 
-/// Decides when one side of an established connection sends a ping, and when it gives up on the other side.
+/// Decides when one side of an established connection sends a ping, and when it considers the other side dead.
 ///
 /// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such a
-/// connection the dialing side pings just often enough, and the accepting side hardly at all. A failed peer is still
+/// connection the dialing side pings just often enough, and the accepting side only rarely. A failed peer is still
 /// detected within `silence`, on the connection that it dialed.
 struct KeepAlive {
     enum Action { case none, ping, idlePing, largePings, close }

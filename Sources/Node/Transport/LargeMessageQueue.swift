@@ -1,11 +1,11 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// The messages that are sent in pieces, one after another. On a slow link each takes longer than any resend timer, so
-/// repetitions and superseded messages are left out.
+/// The messages that are sent in pieces, one message at a time. On a slow link each takes longer than any resend timer,
+/// so duplicates and superseded messages are dropped.
 struct LargeMessageQueue: Sendable {
-    /// How many calls of `tick` a sent message is remembered for. A repetition that was requested while the message was
-    /// in the network, or was being decoded or stored, comes within this time.
+    /// For how many calls of `tick` a sent message is remembered. A resend that was triggered while the message was in
+    /// the network, or was being decoded or stored, arrives within this time.
     static let rememberedTicks: Int = 30
 
     private var waiting: [QueuedMessage] = []
@@ -24,7 +24,7 @@ struct LargeMessageQueue: Sendable {
             || sent.contains { $0.identity == identity }
     }
 
-    /// Whether the message refers to a register that is waiting or in transit, and so must not overtake it.
+    /// Whether the message refers to a transaction record that is waiting or in transit, and so must not overtake it.
     func isNeeded(by message: PeerMessage) -> Bool {
         guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
             return false
@@ -57,7 +57,7 @@ struct LargeMessageQueue: Sendable {
         return inTransit?.message
     }
 
-    /// The message in transit has been sent.
+    /// Records that the message in transit has been sent.
     mutating func release() {
         guard let queued = inTransit.take() else { return }
         bytes -= queued.cost

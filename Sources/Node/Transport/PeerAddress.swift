@@ -1,10 +1,10 @@
 public import KVProtocols
 
-/// A peer as the cluster map knows it: its address, and the minimum that it must show to be accepted.
+/// A peer as listed in the cluster map: its address, and the minimum identity that it must present to be accepted.
 public struct PeerAddress: Hashable, Sendable {
     public var node: NodeID
     public var name: String
-    /// A name or a literal address, without brackets.
+    /// A host name or an IP address, without brackets.
     public var host: String
     public var port: Int
     public var incarnation: UInt64
@@ -22,7 +22,7 @@ public struct PeerAddress: Hashable, Sendable {
         self.boot = boot
     }
 
-    /// The peer address of a node of the map; `nil` when its text is not `host:port` (`[host]:port` for IPv6).
+    /// The peer address of a node in the map; `nil` if its text is not `host:port` (`[host]:port` for IPv6).
     public init?(_ info: NodeInfo) {
         guard let colon = info.peerAddress.lastIndex(of: ":"),
             let port = UInt16(info.peerAddress[info.peerAddress.index(after: colon)...]), port > 0
@@ -36,7 +36,7 @@ public struct PeerAddress: Hashable, Sendable {
         certifiedSince = info.certifiedSince
     }
 
-    /// Whether the holder of this certificate may have a link as this peer.
+    /// Whether the holder of this certificate may connect as this peer.
     func admits(_ credential: Credential) -> Bool {
         var info = NodeInfo(id: node, name: name, address: "", peerAddress: "", incarnation: incarnation, boot: boot)
         info.certifiedSince = certifiedSince

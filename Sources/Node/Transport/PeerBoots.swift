@@ -1,7 +1,7 @@
-/// Decides by boot counters which of a peer's processes may connect.
+/// Uses boot counters to decide which of a peer's processes may connect.
 ///
-/// Any process on a copy of the peer's data directory can call with a higher counter. So only the cluster map, and the
-/// process that responds at the peer's address, raise the counter permanently.
+/// Any process that runs on a copy of the peer's data directory can connect with a higher counter. Therefore only the
+/// cluster map, and the process that responds at the peer's address, raise the counter permanently.
 struct PeerBoots {
     enum Objection {
         case rolledBack
@@ -10,7 +10,7 @@ struct PeerBoots {
     }
 
     private(set) var confirmed: UInt64
-    /// Includes the counters of callers.
+    /// Includes the counters of callers, which are the processes that connect to this node.
     private(set) var highest: UInt64
 
     init(_ boot: UInt64) { (confirmed, highest) = (boot, boot) }

@@ -1,32 +1,34 @@
 public import NIOCore
 
-/// The format of frames between nodes: length u32 (of the rest), kind u8, content; numbers are little-endian. A frame
-/// of messages contains one message after the other, see `PeerSink+Message.swift`.
+/// The format of frames between nodes: length u32 (of the rest), kind u8, content. Numbers are little-endian. A frame
+/// of messages contains them back to back: see `PeerSink+Message.swift`.
 ///
-/// Most numbers have a fixed width, so that a message takes one comparison and a few loads. A member that was away,
-/// however, receives very many records, which contain only what differs from the one before (`PeerWriter`).
+/// Most numbers have a fixed width, so that decoding a message takes one comparison and a few loads. However, a replica
+/// that was down receives a very large number of records, so each record is encoded as a delta from the previous one
+/// (`PeerWriter`).
 ///
 /// Frames have no checksum: TCP has one, and a record carries its own, which also covers the key.
 public enum PeerCodec {
-    /// The longest frame in bytes, its length prefix not counted: one message with a value of 64 MiB has room.
+    /// The maximum frame length in bytes, excluding the length prefix. It is enough for one message with a 64 MiB
+    /// value.
     public static let maximumFrameLength = 80 << 20
-    /// The longest frame before both sides are identified.
+    /// The maximum frame length before both sides are identified.
     static let maximumGreetingLength = 4096
     /// The length at which a frame ends, so that a receiver can process it while the next is in transit.
     static let targetFrameLength = 256 << 10
     /// The length of the prefix: length and kind.
     package static let prefixLength = 5
 
-    /// The maximum length of a message in a frame. O(1) except for lists, which cost O(entries).
+    /// An upper bound on the length of a message in a frame. O(1), except for lists, which cost O(entries).
     public static func length(of message: PeerMessage) -> Int {
         var sizer = PeerSizer()
         sizer.put(message)
         return sizer.count
     }
 
-    /// Encodes messages from `position` on, until the frame reaches its target length or none is left, and advances
-    /// `position`. `nil` when none was left. Every message must be shorter than `maximumFrameLength`. `measured` is the
-    /// sum of the messages' `length`.
+    /// Encodes messages starting at `position` until the frame reaches its target length or no message is left, and
+    /// advances `position`. Returns `nil` if there were no messages left. Every message must be shorter than
+    /// `maximumFrameLength`. `measured` is the sum of the messages' `length`.
     public static func frame(
         of messages: [PeerMessage], from position: inout Int, allocator: ByteBufferAllocator
     ) -> (buffer: ByteBuffer, measured: Int)? {
@@ -64,8 +66,8 @@ public enum PeerCodec {
         return sizer.count
     }
 
-    /// Appends the messages of a frame's content, and returns the number of messages left out because their record does
-    /// not match its checksum. After an error nothing was appended.
+    /// Decodes a frame's content and appends its messages. Returns the number of messages that were skipped because
+    /// their record does not match its checksum. If it throws, nothing is appended.
     public static func decode(
         _ content: UnsafeRawBufferPointer, into messages: inout [PeerMessage]
     ) throws(PeerCodecError) -> Int {

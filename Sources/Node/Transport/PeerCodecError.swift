@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// An error in the bytes of a peer. The connection is closed.
+/// An error in the bytes received from a peer. The connection is closed.
 public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The part of a frame that could not be read.
     public enum Field: String, Hashable, Sendable {

@@ -2,28 +2,28 @@ internal import Glibc
 internal import KVProtocols
 internal import NIOCore
 
-/// The sending side: small messages share frames, and parts of large ones are sent between these.
+/// The sending side: small messages share frames, and the pieces of large messages are interleaved with those frames.
 extension PeerConnection {
     struct Sending {
         fileprivate var waiting: [PeerMessage] = []
         fileprivate var position = 0
-        /// The last frame, whose memory serves for the next one if the channel has sent it.
+        /// The last frame, whose memory is reused for the next one if the channel has sent it.
         fileprivate var spare = ByteBuffer()
         fileprivate var parcel: PeerParcel?
-        /// The number of its parts that were passed to the channel and not yet accepted by the system.
+        /// The number of the parcel's parts that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsent = 0
-        /// Whether `drain` is running, and whether parts were sent meanwhile.
+        /// Whether `drain` is running. `hasRoom` records whether parts were sent while it ran.
         fileprivate var isBusy = false
         fileprivate var hasRoom = false
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var left: Int { waiting.count - position }
 
-        /// Whether a frame is partly sent, so that nothing else can be.
+        /// Whether a frame is partly sent, so that nothing else can be sent.
         var isInsideFrame: Bool { parcel?.isWhole == true }
     }
 
-    /// The maximum number of parts of a large message in the channel: small messages must wait behind them.
+    /// The maximum number of parts of a large message in the channel, because small messages must wait behind them.
     private static let maximumUnsent = 2
     /// The maximum number of frames and parts written before other work on the event loop gets its turn.
     private static let partsPerTurn = 16
@@ -35,16 +35,16 @@ extension PeerConnection {
         channel.writeAndFlush(frame, promise: nil)
     }
 
-    /// Limits the bytes that the system queues for a slow network, because later messages must wait behind them. A
-    /// system without this option queues more.
+    /// Limits the bytes that the kernel queues on a slow network, because later messages must wait behind them. On a
+    /// system without this option, the kernel queues more.
     func keepQueueShort() {
         channel.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)), value: 128 << 10).whenFailure {
             _ in
         }
     }
 
-    /// Encodes waiting messages while the channel accepts them. The others keep waiting, within the bounds of the
-    /// queue, until the channel is writable again.
+    /// Encodes queued messages while the channel accepts them. The rest stay queued, within the queue's limits, until
+    /// the channel is writable again.
     func drain() {
         guard !isClosed, isEstablished, outbox != nil, !sending.isBusy else { return }
         sending.isBusy = true
@@ -55,7 +55,7 @@ extension PeerConnection {
                 let hasWritten = sending.isInsideFrame ? false : writeMessages()
                 guard writePart() || hasWritten else { break }
                 parts += 1
-                // With TLS, the channel's writability reflects only what has been flushed.
+                // With TLS, the channel's writability reflects only the data that has been flushed.
                 channel.flush()
             }
         } while sending.hasRoom && parts < Self.partsPerTurn
@@ -63,7 +63,7 @@ extension PeerConnection {
         if parts == Self.partsPerTurn { channel.eventLoop.assumeIsolated().execute { self.drain() } }
     }
 
-    /// Writes one frame of small messages; `false` when none waits.
+    /// Writes one frame of small messages. Returns `false` if none is queued.
     private func writeMessages() -> Bool {
         guard let outbox else { return false }
         if sending.position == sending.waiting.count {
@@ -82,7 +82,7 @@ extension PeerConnection {
         return true
     }
 
-    /// Writes the next part of a large message; `false` when none waits, or enough parts are still unsent.
+    /// Writes the next part of a large message. Returns `false` if none is queued, or too many parts are still unsent.
     private func writePart() -> Bool {
         guard let outbox, sending.unsent < Self.maximumUnsent else { return false }
         if sending.parcel == nil {
@@ -108,7 +108,7 @@ extension PeerConnection {
         return true
     }
 
-    /// Encodes on another thread: copying a large value takes so long that other nodes would consider this one lost.
+    /// Encodes on another thread, because copying a large value takes so long that peers would consider this node down.
     private func encodeLarge(_ message: PeerMessage) {
         let allocator = channel.allocator
         hub.inBackground {

@@ -1,14 +1,14 @@
 internal import KVProtocols
 internal import NIOCore
 
-/// One TCP connection: splits the input into frames, and batches the output. Belongs to the event loop; the hub
+/// One TCP connection: splits the input into frames, and batches the output. Confined to the event loop. The hub
 /// interprets all messages.
 final class PeerConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     enum Role: Equatable {
-        /// This node has dialled: it sends messages, and the other side only pings.
+        /// This node dialed the connection: it sends messages, and the other side only pings.
         case dialled(NodeID)
         case accepted
     }
@@ -32,10 +32,11 @@ final class PeerConnection: ChannelInboundHandler {
 
     private var unread = ByteBuffer()
     private var received: [PeerMessage] = []
-    /// The messages that were delivered last. Their array serves for the next ones if the node is done with it.
+    /// The most recently delivered messages. Their array is reused for the next ones if the node has released it.
     private var delivered: [PeerMessage] = []
     private var assembly = PeerAssembly()
-    /// Complete large contents: as many as the other side may have in transit.
+    /// Fully received large frames that wait to be decoded. There are at most as many as the other side may have in
+    /// transit.
     private var undecoded: [ByteBuffer] = []
     private var isDecoding = false
     var sending = Sending()
@@ -47,7 +48,7 @@ final class PeerConnection: ChannelInboundHandler {
         keepAlive = KeepAlive(isDialer: role != .accepted, now: .now())
     }
 
-    // MARK: - Coming in
+    // MARK: - Receiving
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosed else { return }
@@ -86,7 +87,7 @@ final class PeerConnection: ChannelInboundHandler {
         if !isClosed { hub.received(delivered, on: self) }
     }
 
-    /// Reads one frame; `false` when it is incomplete.
+    /// Reads one frame. Returns `false` if it is incomplete.
     private func readFrame() throws(PeerCodecError) -> Bool {
         guard let length = unread.getInteger(at: unread.readerIndex, endianness: .little, as: UInt32.self) else {
             return false
@@ -94,7 +95,7 @@ final class PeerConnection: ChannelInboundHandler {
         let limit = isEstablished ? PeerCodec.maximumFrameLength : PeerCodec.maximumGreetingLength
         guard length >= 1, length <= limit else { throw .frameLength(length) }
         guard unread.readableBytes >= 4 + Int(length) else {
-            // The buffer grows to the frame's length at once, so that a large frame is not copied repeatedly.
+            // The buffer grows to the frame's length in one step, so that a large frame is not copied repeatedly.
             unread.reserveCapacity(minimumWritableBytes: 4 + Int(length) - unread.readableBytes)
             return false
         }
@@ -153,8 +154,8 @@ final class PeerConnection: ChannelInboundHandler {
             frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, damaged: damaged)
     }
 
-    /// Decodes on another thread: copying and verifying a large value takes so long that other nodes would consider
-    /// this one lost. Messages are decoded one after the other, in order of arrival.
+    /// Decodes on another thread, because copying and verifying a large value takes so long that peers would consider
+    /// this node down. Large messages are decoded one at a time, in order of arrival.
     private func decodeLarge(_ content: ByteBuffer) {
         guard !isDecoding else { return undecoded.append(content) }
         isDecoding = true
@@ -180,15 +181,15 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        // Sending is delayed, as this runs within the flush that made the channel writable.
+        // Sending is deferred, because this runs within the flush that made the channel writable.
         if channel.isWritable { context.eventLoop.assumeIsolated().execute { self.drain() } }
         context.fireChannelWritabilityChanged()
     }
 
-    // MARK: - The end
+    // MARK: - Closing
 
-    /// Closes the connection; the hub learns of it at once, and ignores later input. A reason is sent to the other side
-    /// first.
+    /// Closes the connection. The hub is notified immediately, and later input is ignored. If there is a reason, it is
+    /// sent to the other side first.
     func close(saying reason: String? = nil) {
         guard !isClosed else { return }
         deliver()

@@ -1,4 +1,4 @@
-/// Figures of all links together since the start; they only grow. Pings and greetings don't count.
+/// Cumulative counters for all links since startup. Pings and handshakes are not counted.
 public struct PeerCounters: Hashable, Sendable {
     public var framesIn: UInt64 = 0
     public var framesOut: UInt64 = 0
@@ -13,7 +13,7 @@ public struct PeerCounters: Hashable, Sendable {
     public var damaged: UInt64 = 0
     /// Connections closed because of invalid input.
     public var malformed: UInt64 = 0
-    /// Refused peers, and refusals by peers.
+    /// Connections that this node rejected, or that peers rejected.
     public var turnedAway: UInt64 = 0
 
     public init() {}

@@ -2,7 +2,7 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// The links' state for other threads. The event loop writes it.
+/// Publishes the state of the links to other threads. The event loop writes it.
 final class PeerDirectory: Sendable {
     private let outboxes = Mutex<[NodeID: PeerOutbox]>([:])
     private let reported = Mutex<Set<NodeID>>([])

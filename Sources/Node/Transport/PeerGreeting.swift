@@ -3,11 +3,11 @@ internal import NIOCore
 
 /// The kind byte of a frame.
 enum PeerFrameKind: UInt8 {
-    /// The first frame from the dialling side.
+    /// The first frame of the handshake, from the dialing side.
     case hello = 1
-    /// The answer of the dialled side, in the same form.
+    /// The accepting side's response, in the same format.
     case welcome = 2
-    /// A refusal instead of a welcome; the connection is closed afterwards.
+    /// A rejection instead of a welcome. The connection is closed afterwards.
     case turnedAway = 3
     /// Shows that the sender is alive, when it has nothing else to send. Since level 8, content from the accepting
     /// side announces that further pings will be rare: see `KeepAlive`. Content from the dialing side is padding.
@@ -17,7 +17,8 @@ enum PeerFrameKind: UInt8 {
     case piece = 6
 }
 
-/// The greeting of either side of a connection: its own identity, and that which it expects of the other side.
+/// The handshake message of either side of a connection: its own identity, and the node that it expects at the other
+/// end.
 struct PeerHello: Hashable {
     private static let magic: UInt32 = 0x4C50_564B
     private static let maximumNameLength = 256
@@ -25,7 +26,7 @@ struct PeerHello: Hashable {
     var identity: NodeIdentity
     /// The node that the sender expects at the other end.
     var meant: NodeID
-    /// Grows with each connection that a process dials, so that the older of two connections has the lower number.
+    /// Increases with each connection that a process dials, so that the older of two connections has the lower number.
     /// Its upper half is a random ID of the process. A welcome has only that half.
     var generation: UInt64
     /// The level of the sender's cluster map.
@@ -62,9 +63,9 @@ struct PeerHello: Hashable {
         self.level = level
     }
 
-    /// Reads the greeting. Magic and level come first at every level, so that programs can recognise each other. Any
-    /// level that this program knows is accepted, whatever the own map says, because one of the two learns of a newer
-    /// map first.
+    /// Parses the handshake. The magic number and the cluster level come first at every level, so that all releases can
+    /// recognize each other. Any level that this release knows is accepted, regardless of this node's map, because one
+    /// of the two nodes always receives a newer map first.
     init(_ content: UnsafeRawBufferPointer) throws(PeerCodecError) {
         var reader = PeerReader(content)
         guard try reader.number(UInt32.self) == PeerHello.magic else { throw .malformed(.hello) }
@@ -79,7 +80,8 @@ struct PeerHello: Hashable {
         generation = try reader.number(UInt64.self)
         let length = Int(try reader.number(UInt16.self))
         guard length <= PeerHello.maximumNameLength else { throw .malformed(.hello) }
-        // A name truncated in the middle of a character gets a replacement character, as it is only for people.
+        // A name that was truncated inside a character gets a replacement character. That is harmless, because the name
+        // is only for display.
         let name = String(decoding: try reader.take(length), as: UTF8.self)
         guard reader.left == 0 else { throw .trailingBytes(reader.left) }
         identity = NodeIdentity(cluster: cluster, node: node, name: name, incarnation: incarnation, boot: boot)
@@ -98,8 +100,8 @@ enum PeerNotice {
         return buffer
     }
 
-    /// Pings that together exceed a jumbo frame. A path with a wrong MTU carries greetings and small pings, but stalls
-    /// at these, as it would at the first real value.
+    /// Pings that together exceed a jumbo frame. A path with a wrong MTU carries handshakes and small pings, but stalls
+    /// on these, as it would on the first real value.
     static let largePings: ByteBuffer = {
         var buffer = ByteBuffer()
         for _ in 0..<3 {

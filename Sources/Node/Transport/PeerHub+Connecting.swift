@@ -6,7 +6,7 @@ internal import NIOPosix
 
 /// Opens and closes connections.
 extension PeerHub {
-    // MARK: - Start
+    // MARK: - Startup
 
     /// Listens, then dials every known peer. Returns the port.
     func listen(host: String, port: Int) -> EventLoopFuture<Int> {
@@ -42,8 +42,8 @@ extension PeerHub {
         return binding
     }
 
-    /// Adds a connection's handler to a new channel. Refuses unidentified connections beyond the limit, and all during
-    /// shutdown.
+    /// Adds a connection's handler to a new channel. Rejects unidentified connections beyond the limit, and all
+    /// connections during shutdown.
     func prepare(_ channel: any Channel, role: PeerConnection.Role) -> EventLoopFuture<Void> {
         channel.closeOnExec()
         let isStranger = role == .accepted
@@ -84,7 +84,7 @@ extension PeerHub {
         if lost > 0 { directory.count { $0.dropped += UInt64(lost) } }
     }
 
-    // MARK: - Time
+    // MARK: - Timers
 
     private func startTicking() {
         let pause = TimeAmount(min(settings.ping, settings.silence) / 4)
@@ -95,7 +95,7 @@ extension PeerHub {
     /// Pings on connections without recent output, and closes those without recent input.
     private func tick() {
         let now = NIODeadline.now()
-        // A late tick shows that this process was held up, and proves nothing about the peers: their messages may not
+        // A late tick shows that this process was delayed, and proves nothing about the peers, whose messages may not
         // have been read yet.
         let wasHeldUp = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
@@ -104,7 +104,7 @@ extension PeerHub {
         if isIdleRound { idleRoundAt = now + intervals.idleDialerPing }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
-                // The peer does not read the last message, so the connection no longer waits for it to be delivered.
+                // The peer is not reading the final message, so stop waiting for it to be delivered.
                 connection.channel.close(promise: nil)
                 continue
             }
@@ -135,9 +135,9 @@ extension PeerHub {
         }
     }
 
-    // MARK: - The end
+    // MARK: - Shutdown
 
-    /// Closes everything; the future completes when nothing is open any more.
+    /// Closes everything. The future completes once nothing is open.
     func shutDown() -> EventLoopFuture<Void> {
         phase = .closed
         names.close()

@@ -3,7 +3,7 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 
-/// Finds and dials peers, repeatedly until there is a link.
+/// Resolves and dials peers, and retries until there is a link.
 extension PeerHub {
     func dial(_ link: PeerLink) {
         guard phase == .running, hasIdentity, link.dialling == nil, link.outgoing == nil,
@@ -24,15 +24,15 @@ extension PeerHub {
         }
     }
 
-    /// Connects the links that wait for this name, which has been looked up.
+    /// Connects the links that were waiting for this host name to be resolved.
     func named(_ host: String) {
         for link in links.values where link.awaitsName && link.address.host == host {
             if let answer = names.answer(host) { named(link, answer) }
         }
     }
 
-    /// Connects to the addresses of a name, or to the last working ones if there are none. Name servers may also be
-    /// slow to learn that a peer has moved, so every second attempt uses the address where the peer was last seen.
+    /// Connects to the addresses that a name resolved to, or to the last working ones if there are none. DNS may also
+    /// be slow to reflect that a peer has moved, so every second attempt uses the address where the peer was last seen.
     private func named(_ link: PeerLink, _ answer: PeerNames.Answer) {
         let remembered = remembered(link)
         switch answer {
@@ -49,8 +49,8 @@ extension PeerHub {
         }
     }
 
-    /// The addresses where the peer was last reached or seen. A peer connects from a random port, and listens on that
-    /// of the map.
+    /// The addresses where the peer was last reached or seen. A peer connects from a random port, but listens on the
+    /// port in the map.
     private func remembered(_ link: PeerLink) -> [SocketAddress] {
         guard let worked = link.worked else { return link.seen.map { [$0] } ?? [] }
         guard let seen = link.seen, seen.ipAddress != worked.ipAddress else { return [worked] }
@@ -70,7 +70,7 @@ extension PeerHub {
         let dialled = ClientBootstrap(group: loop)
             .connectTimeout(TimeAmount(settings.connectTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // Heartbeats cannot overtake what the channel holds.
+            // Heartbeats cannot overtake the data that the channel has buffered.
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 128 << 10))
             .channelInitializer { channel in self.prepare(channel, role: .dialled(node)) }
             .resolver(FoundAddresses(loop: loop, addresses: targets))
@@ -101,12 +101,12 @@ extension PeerHub {
             link.outgoing = connection
             connection.node = address.node
             connection.keepQueueShort()
-            // The peer may send requests over its own link before this one is accepted: the answers wait instead of
-            // being dropped.
+            // The peer may send requests over its own connection before this one is accepted. The replies are then
+            // queued instead of being dropped.
             link.outbox.open()
             let hello = PeerHello(
                 identity: identity, meant: address.node, generation: generation, level: level)
-            // They precede the greeting, so that a link which cannot carry them never counts as up.
+            // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
             if level >= ClusterLevel.largePings { connection.say(PeerNotice.largePings) }
             connection.say(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
@@ -127,7 +127,7 @@ extension PeerHub {
 
     func redialLater(_ link: PeerLink) {
         guard phase == .running, links[link.address.node] === link, link.redial == nil else { return }
-        // Only a link that lasted for a while starts again with the short wait.
+        // The backoff is reset only after a link that stayed up for a while.
         if let since = link.establishedAt, NIODeadline.now() - since >= TimeAmount(settings.silence) {
             link.wait = settings.redialMinimum
             link.failures = 0

@@ -5,7 +5,7 @@ internal import NIOCore
 
 /// Decides which connections are accepted.
 extension PeerHub {
-    /// Handles the greeting of a peer that has dialled this node.
+    /// Handles the handshake of a peer that has dialed this node.
     func hello(_ hello: PeerHello, on connection: PeerConnection) {
         if let objection = objection(to: hello, on: connection) ?? bootObjection(to: hello, on: connection)
             ?? staleness(of: hello)
@@ -34,7 +34,8 @@ extension PeerHub {
         if replaced == nil { dial(link) }
     }
 
-    /// A higher boot counter gets the mark too: the connection to its predecessor may outlast its wait for marks.
+    /// A peer with a higher boot counter gets the mark too, because the connection to its previous process may outlast
+    /// its wait for marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
@@ -57,7 +58,7 @@ extension PeerHub {
         certificates == nil || link.address.admits(connection.channel.credential())
     }
 
-    /// Handles the greeting of a peer that this node has dialled, and that accepts it.
+    /// Handles the welcome from a peer that this node has dialed, and that has accepted it.
     func welcome(_ hello: PeerHello, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
@@ -81,13 +82,13 @@ extension PeerHub {
         connection.drain()
     }
 
-    /// The peer has refused this node and said why. As one side's map may be out of date, this node dials again, but
+    /// Handles a peer's rejection of this node. One side's map may be out of date, so this node dials again, but
     /// slowly.
     func refused(_ reason: String, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
         }
-        // The peer that refused has logged how serious the reason is.
+        // The rejecting peer has already logged the reason with the appropriate severity.
         reject(connection, link, "the peer rejected this node: \(reason)", level: .info)
     }
 
@@ -107,7 +108,7 @@ extension PeerHub {
         connection.isEstablished = true
     }
 
-    /// Why the sender of this hello is not accepted; `nil` when it is.
+    /// Why the sender of this hello is rejected; `nil` if it is accepted.
     private func objection(to hello: PeerHello, on connection: PeerConnection) -> String? {
         let other = hello.identity
         let who = "node \(other.node) (\(other.name))"
@@ -150,7 +151,7 @@ extension PeerHub {
             + "rolled back"
     }
 
-    /// Why this is the older one of two connections of the same process; `nil` when it is not.
+    /// The reason to reject the older of two connections from the same process; `nil` if this is not the older one.
     private func staleness(of hello: PeerHello) -> String? {
         guard let incoming = links[hello.identity.node]?.incoming, incoming.boot == hello.identity.boot,
             hello.generation <= incoming.generation

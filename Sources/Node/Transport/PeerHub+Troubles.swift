@@ -4,7 +4,7 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 
-/// Reports missing links to people: the log has one entry when a link is missing, and one when it is back.
+/// Reports missing links to operators: the log gets one entry when a link goes missing, and one when it is back.
 extension PeerHub {
     func watch(_ link: PeerLink, now: NIODeadline) {
         guard phase == .running else { return }
@@ -68,7 +68,7 @@ extension PeerHub {
             isLasting: isLasting)
     }
 
-    /// Why a dial failed, in words for people, as those of the library are for its authors.
+    /// A human-readable reason why a dial failed. SwiftNIO's own descriptions are meant for developers.
     func words(for error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:

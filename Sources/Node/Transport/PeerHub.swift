@@ -22,11 +22,11 @@ final class PeerHub: @unchecked Sendable {
     let onEvent: @Sendable (PeerEvent) -> Void
 
     var identity: NodeIdentity
-    /// The level of the cluster map.
+    /// The cluster level in the cluster map.
     var level = ClusterLevel.oldest
     var phase = Phase.idle
     var listener: (any Channel)?
-    /// Done once listening succeeded or failed.
+    /// Completes once listening has succeeded or failed.
     var binding: EventLoopFuture<Int>?
     var ticker: RepeatedTask?
     var tickedAt = NIODeadline.now()
@@ -34,10 +34,10 @@ final class PeerHub: @unchecked Sendable {
     var links: [NodeID: PeerLink] = [:]
     /// Every open connection, by its channel.
     var connections: [ObjectIdentifier: PeerConnection] = [:]
-    /// Current dials, by number.
+    /// The dials in progress, by generation.
     var dials: [UInt64: EventLoopFuture<any Channel>] = [:]
     var lastGeneration: UInt64 = PeerHello.firstGeneration()
-    /// Current work on other threads, by number.
+    /// The work in progress on other threads, by task number.
     var tasks: [UInt64: EventLoopFuture<Void>] = [:]
     private var lastTask: UInt64 = 0
     private var reasons: [(text: String, until: NIODeadline)] = []
@@ -57,10 +57,10 @@ final class PeerHub: @unchecked Sendable {
         names.onAnswer = { [weak self] host in self?.named(host) }
     }
 
-    /// A node without a number or a cluster has no peers.
+    /// A node without a node ID or a cluster has no peers.
     var hasIdentity: Bool { identity.cluster != 0 && identity.node.rawValue != 0 }
 
-    // MARK: - What the node knows
+    // MARK: - Updates from the node
 
     func setPeers(_ addresses: [PeerAddress]) {
         guard phase != .closed else { return }
@@ -136,7 +136,7 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    // MARK: - What the node hears
+    // MARK: - Events for the node
 
     func received(_ messages: [PeerMessage], on connection: PeerConnection) {
         guard let node = connection.node, links[node]?.incoming === connection else { return }
@@ -156,7 +156,7 @@ final class PeerHub: @unchecked Sendable {
         onEvent(link.isReported ? .connected(node) : .disconnected(node))
     }
 
-    /// Reports to the node and the log why a connection was refused, unless the same reason was reported recently.
+    /// Reports to the node and the log why a connection was rejected, unless the same reason was reported recently.
     func reportTurnedAway(_ reason: String, level: Logger.Level = .warning) {
         directory.count { $0.turnedAway += 1 }
         let now = NIODeadline.now()
@@ -185,7 +185,7 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    /// Does long work on another thread, and continues here with its result.
+    /// Runs long work on another thread, and continues on the event loop with its result.
     func inBackground<Value: Sendable>(
         _ work: @escaping @Sendable () -> Value, then goOn: @escaping (Value) -> Void
     ) {
@@ -195,7 +195,7 @@ final class PeerHub: @unchecked Sendable {
         tasks[number] = done.map { _ in }
         done.assumeIsolated().whenComplete { result in
             self.tasks[number] = nil
-            // This fails only when the whole process ends.
+            // This fails only when the whole process is exiting.
             if case .success(let value) = result { goOn(value) }
         }
     }
@@ -213,7 +213,7 @@ final class PeerHub: @unchecked Sendable {
         logger.warning(
             "peer connection closed: malformed message",
             metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
-        // A peer with another version is told so, because only a person can correct that.
+        // A peer with an incompatible version is sent the reason, because only an operator can fix that.
         if case .protocolVersion = error {
             let reason = "node \(identity.name) expected a different protocol: \(error)"
             reportTurnedAway(reason)

@@ -1,37 +1,37 @@
 internal import KVProtocols
 internal import NIOCore
 
-/// One peer as this node sees it. Belongs to the event loop.
+/// This node's state for one peer. Confined to the event loop.
 final class PeerLink {
     var address: PeerAddress
     let outbox: PeerOutbox
-    /// The connection that this node dialled, from the beginning of the dial.
+    /// The connection that this node dialed, including while its handshake is in progress.
     var outgoing: PeerConnection?
     /// The newest accepted connection from the peer.
     var incoming: PeerConnection?
-    /// The last reported state.
+    /// Whether the link was last reported as up.
     var isReported = false
     var boots: PeerBoots
     /// See `PeerLinks.remember`.
     var mark: JournalMark?
-    /// The number of the current dial; results of older ones are closed.
+    /// The generation of the current dial. Connections that result from older dials are closed.
     var dialling: UInt64?
     var redial: Scheduled<Void>?
     var wait: Duration
     var establishedAt: NIODeadline?
-    /// Whether the current dial waits for the look-up of the peer's name.
+    /// Whether the current dial is waiting for the peer's host name to be resolved.
     var awaitsName = false
-    /// The address at which it last accepted this node, and from which it last came: a substitute for a name that can't
-    /// be looked up.
+    /// `worked` is the address at which the peer last accepted this node, and `seen` the address from which it last
+    /// connected. They are fallbacks for a host name that cannot be resolved.
     var worked: SocketAddress?
     var seen: SocketAddress?
     /// The number of dials since the last successful one.
     var failures = 0
-    /// The result of the last dial.
+    /// Why the last dial failed.
     var failure: String?
-    /// Why its name has no address at the moment.
+    /// Why the peer's host name currently does not resolve.
     var nameFailure: String?
-    /// The time since when there is no link, and since when there is one.
+    /// When the link went down. `presentSince` is when it came up.
     var missingSince: NIODeadline?
     var presentSince: NIODeadline?
     /// Whether the missing link was logged.
@@ -45,7 +45,7 @@ final class PeerLink {
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)
     }
 
-    /// Whether both directions work: requests over one are answered over the other.
+    /// Whether both directions work, because a request and its reply use different connections.
     var isUp: Bool { outgoing?.isEstablished == true && incoming != nil }
 
     /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. `nil`
@@ -62,7 +62,7 @@ final class PeerLink {
         if awaitsName { (awaitsName, dialling) = (false, nil) }
     }
 
-    /// The next wait before a dial. It doubles each time, with a random part so that two nodes don't stay synchronised.
+    /// The delay before the next dial. It doubles each time, and has jitter so that two nodes do not stay synchronized.
     func nextWait(_ settings: PeerNetworkSettings) -> TimeAmount {
         let now = wait
         wait = min(wait * 2, settings.redialMaximum)

@@ -42,7 +42,7 @@ extension PeerMessage {
 
     var flow: Flow { if case .machine(let partition, _, _) = self { .partition(partition) } else { .requests } }
 
-    /// Whether leaders and elections time out if the message waits behind data.
+    /// Whether leaders and elections would time out if the message waited behind data.
     var isUrgent: Bool {
         switch self {
         case .journal: true
@@ -58,7 +58,7 @@ extension PeerMessage {
         }
     }
 
-    /// Whether a candidate requests the message, which it does several times a second.
+    /// Whether the message responds to a candidate, which repeats its request several times a second.
     var isForElection: Bool {
         switch self {
         case .machine(_, _, .promised), .machine(_, _, .predecessor): true
@@ -66,11 +66,11 @@ extension PeerMessage {
         }
     }
 
-    /// Whether the message must not overtake other requests or responses: a replica's answer may serve to confirm that
-    /// they have arrived.
+    /// Whether the message must not overtake other requests or responses, because a `.replica` reply may serve as
+    /// confirmation that they have arrived.
     var isLast: Bool { if case .reply(_, .replica) = self { true } else { false } }
 
-    /// `nil` for messages whose repetitions cost little.
+    /// `nil` for messages whose duplicates are cheap.
     var identity: MessageIdentity? {
         guard case .machine(let partition, let header, let message) = self else { return nil }
         let subject: MessageIdentity.Subject? =
@@ -95,7 +95,7 @@ extension PeerMessage {
 /// A message in a queue.
 struct QueuedMessage: Sendable {
     let message: PeerMessage
-    /// Its memory in bytes.
+    /// Its memory use in bytes.
     let cost: Int
     let identity: MessageIdentity?
 }

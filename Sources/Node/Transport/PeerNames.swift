@@ -4,33 +4,34 @@ internal import KVSystem
 internal import NIOPosix
 internal import Synchronization
 
-/// Looks up the names of peers: concurrently, because the name of a missing machine may take many seconds to fail, but
-/// with only one look-up per name at a time.
+/// Resolves the host names of peers. Lookups run concurrently, because the name of a missing machine may take many
+/// seconds to fail, but each name has only one lookup at a time.
 ///
 /// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread.
 final class PeerNames: @unchecked Sendable {
-    /// The system's answer for a name. Ports are 0.
+    /// The result of a lookup. Ports are 0.
     enum Answer: Sendable {
         case found([SocketAddress])
         case failed(String)
     }
 
-    /// Looks a name up. Blocks for as long as the system takes.
+    /// Resolves a name. Blocks for as long as the system's resolver takes.
     typealias LookUp = @Sendable (_ host: String) -> Answer
 
-    /// The maximum number of concurrent look-ups; others wait.
+    /// The maximum number of concurrent lookups. Further ones wait.
     private static let maximumThreads = 64
-    /// How long an answer is valid: several peers may have the same name.
+    /// How long a result is cached, because several peers may have the same host name.
     private static let freshness = TimeAmount.milliseconds(500)
 
     private let loop: any EventLoop
     private let lookUp: LookUp
-    /// Called with every name that has an answer.
+    /// Called with each name whose lookup has finished.
     var onAnswer: (String) -> Void = { _ in }
     private var answers: [String: (answer: Answer, until: NIODeadline)] = [:]
     private var underWay: Set<String> = []
     private var waiting: [String] = []
-    /// Whether the loop still accepts answers, because a thread that looks up a name can't be stopped.
+    /// Whether the loop still accepts results. A thread that is resolving a name cannot be stopped, so its result may
+    /// arrive after `close`.
     private let isOpen = Mutex(true)
 
     init(loop: any EventLoop, lookUp: @escaping LookUp = PeerNames.system) {
@@ -38,7 +39,8 @@ final class PeerNames: @unchecked Sendable {
         self.lookUp = lookUp
     }
 
-    /// The known answer for the name; `nil` during a look-up, after which `onAnswer` is called.
+    /// The cached result for the name. Otherwise starts a lookup, unless one is pending, and returns `nil`; `onAnswer`
+    /// is called when it finishes.
     func answer(_ host: String) -> Answer? {
         if let known = answers[host] {
             if known.until > .now() { return known.answer }
@@ -76,20 +78,20 @@ final class PeerNames: @unchecked Sendable {
         onAnswer(host)
     }
 
-    /// Ignores all later answers.
+    /// Ignores all later results.
     func close() {
         isOpen.locked { $0 = false }
         waiting = []
         onAnswer = { _ in }
     }
 
-    /// A literal address, which needs no name server; without its port.
+    /// Parses an IP address, which needs no lookup. The port is 0.
     static func literal(_ host: String) -> SocketAddress? {
-        // This throws for a name, which is no error.
+        // This throws for a host name, which is not an error here.
         try? SocketAddress(ipAddress: host, port: 0)
     }
 
-    /// Asks the system, like every program: `/etc/hosts`, name servers, and other configured sources.
+    /// Uses the system's resolver: `/etc/hosts`, name servers, and other configured sources.
     static let system: LookUp = { host in
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

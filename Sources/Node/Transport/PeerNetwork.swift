@@ -6,9 +6,10 @@ public import NIOCore
 
 /// The links of one node to its peers over TCP.
 ///
-/// Every node dials every peer and sends messages only over the connections that it dialled; on accepted ones it only
-/// receives. Everything runs on one event loop of the group, on which `onEvent` is called too, in order, and must not
-/// block. Messages may be lost whenever a link breaks; those that arrive are in order per link and never duplicated.
+/// Every node dials every peer, and sends messages only over the connections that it dialed. On accepted connections it
+/// only receives. Everything runs on one event loop of the group. `onEvent` is also called there, in order, and must
+/// not block. Messages may be lost whenever a link breaks; those that arrive are in order per link and never
+/// duplicated.
 ///
 /// `shutdown` must be called before the last reference is released.
 public final class PeerNetwork: PeerLinks, Sendable {
@@ -17,10 +18,10 @@ public final class PeerNetwork: PeerLinks, Sendable {
     private let host: String
     private let port: Int
 
-    /// Opens nothing yet. Without a cluster or a node number in `identity` no peer is dialled or accepted.
+    /// Does not open any socket yet. No peer is dialed or accepted while `identity` lacks a cluster or a node ID.
     /// - Parameters:
-    ///   - listen: where peers reach this node; port 0 lets the system choose.
-    ///   - certificates: links are encrypted, and peers authenticate themselves; `nil`: neither.
+    ///   - listen: the address at which peers reach this node; port 0 lets the system choose.
+    ///   - certificates: enables mutual TLS; with `nil`, links are neither encrypted nor authenticated.
     public convenience init(
         identity: NodeIdentity, listen: (host: String, port: Int), group: any EventLoopGroup,
         settings: PeerNetworkSettings, certificates: ClusterCertificates? = nil, logger: Logger,
@@ -31,7 +32,7 @@ public final class PeerNetwork: PeerLinks, Sendable {
             lookUp: PeerNames.system, logger: logger, onEvent: onEvent)
     }
 
-    /// - Parameter lookUp: resolves names of peers.
+    /// - Parameter lookUp: resolves the host names of peers.
     init(
         identity: NodeIdentity, listen: (host: String, port: Int), loop: any EventLoop,
         settings: PeerNetworkSettings, certificates: ClusterCertificates?, lookUp: @escaping PeerNames.LookUp,
@@ -44,7 +45,7 @@ public final class PeerNetwork: PeerLinks, Sendable {
             names: PeerNames(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
     }
 
-    /// Listens and begins to dial. Set the peers before: unknown ones are refused and come back later.
+    /// Listens and begins to dial. Set the peers first, because unknown peers are rejected and have to retry later.
     /// - Returns: the port.
     public func start() async throws(PeerNetworkError) -> Int {
         do {
@@ -67,18 +68,18 @@ public final class PeerNetwork: PeerLinks, Sendable {
         }
     }
 
-    /// Applies a new list of peers: dials new ones, drops the connections of those that are missing or have another
-    /// incarnation, and redials changed addresses. The list may include the node itself. Returns at once.
+    /// Applies a new list of peers: dials new ones, closes the connections of those that are missing or have a
+    /// different incarnation, and redials changed addresses. The list may include the node itself. Returns immediately.
     public func update(peers: [PeerAddress]) {
         hub.loop.execute { [hub] in hub.setPeers(peers) }
     }
 
-    /// Applies the level of the cluster map to new connections. Returns at once.
+    /// Applies the cluster level of the map to new connections. Returns immediately.
     public func update(level: Int) {
         hub.loop.execute { [hub] in hub.level = level }
     }
 
-    /// Applies another identity: every connection is closed, and dialled again under the new one. Returns at once.
+    /// Applies a new identity: every connection is closed, and redialed under the new identity. Returns immediately.
     public func update(identity: NodeIdentity) {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }
     }
@@ -89,8 +90,8 @@ public final class PeerNetwork: PeerLinks, Sendable {
 
     public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
 
-    /// Sends messages from any thread. On the event loop, they are written immediately if the link has room.
-    /// From another thread, the loop is woken once for all messages sent until it runs.
+    /// Sends messages from any thread. On the event loop, they are written immediately if the link has capacity. From
+    /// another thread, the loop is woken once for all messages that are sent before it runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
         guard let outbox = directory.outbox(of: node) else {
             return directory.count { $0.dropped += UInt64(messages.count) }
@@ -101,22 +102,22 @@ public final class PeerNetwork: PeerLinks, Sendable {
         if hub.loop.inEventLoop { hub.drain(node) } else { hub.loop.execute { [hub] in hub.drain(node) } }
     }
 
-    /// The peers last reported as connected, ascending.
+    /// The peers last reported as connected, sorted by node ID.
     public var connected: [NodeID] { directory.connected }
 
-    /// The peers without a link and why, ascending. Empty until `start`.
+    /// The peers without a link and the reasons, sorted by node ID. Empty until `start`.
     public var troubles: [PeerTrouble] { directory.troubles }
 
-    /// Records which live peers can't reach this node's peer address, though they resolve its name. Only the controller
-    /// knows of that.
+    /// Records which live peers cannot reach this node's peer address, although they can resolve its name. Only the
+    /// controller has this information.
     public func update(missedBy nodes: [NodeID]) { directory.missedBy = nodes }
 
     public var missedBy: [NodeID] { directory.missedBy }
 
     public var counters: PeerCounters { directory.counters }
 
-    /// Closes everything and returns when nothing is open. Connected peers are reported as disconnected, and nothing
-    /// after that. Later calls, also of this function, are harmless and do nothing.
+    /// Closes everything and returns once nothing is open. Connected peers are reported as disconnected, and no events
+    /// follow. Later calls, including of this method, are harmless and do nothing.
     public func shutdown() async {
         await withCheckedContinuation { continuation in
             hub.loop.flatSubmit { [hub] in hub.shutDown() }.whenComplete { _ in continuation.resume() }

@@ -9,9 +9,9 @@ public struct PeerNetworkError: Error, Sendable, CustomStringConvertible {
     }
 
     public var code: Code
-    /// What happened and what to do about it.
+    /// The failure and how to fix it.
     public var message: String
-    /// The system's own word; empty when there is none.
+    /// The underlying system error; empty if there is none.
     public var cause: String
 
     public init(_ code: Code, _ message: String, cause: String = "") {

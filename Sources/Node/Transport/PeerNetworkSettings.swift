@@ -2,26 +2,27 @@
 public struct PeerNetworkSettings: Hashable, Sendable {
     /// The time without output after which a side of a connection sends a ping.
     public var ping: Duration = .milliseconds(200)
-    /// The time without input after which a connection is closed, also one on which no hello has arrived.
+    /// The time without input after which a connection is closed. It also applies to a connection on which no hello has
+    /// arrived.
     public var silence: Duration = .milliseconds(1_000)
-    /// The first wait before dialling again. It doubles up to `redialMaximum`, and is shortened at random by up to
-    /// half.
+    /// The initial delay before redialing. It doubles up to `redialMaximum`, and is randomly shortened by up to half.
     public var redialMinimum: Duration = .milliseconds(20)
-    /// The longest pause between two dials, also after a refusal.
+    /// The maximum delay between two dials. It is also the delay after a rejection.
     public var redialMaximum: Duration = .milliseconds(500)
     public var connectTimeout: Duration = .seconds(1)
-    /// The timeout of a name's look-up when there is a known address that worked.
+    /// The timeout for resolving a host name if there is a known address to fall back on.
     public var nameTimeout: Duration = .milliseconds(100)
     /// The time after which a missing link can no longer be explained by a node that is starting.
     public var linkTimeout: Duration = .seconds(5)
-    /// The limit for messages waiting for one peer, in bytes of memory, estimated.
+    /// The limit on the estimated memory, in bytes, of the messages that are queued for one peer.
     public var maximumQueueBytes = 64 << 20
-    /// The queue limit for large messages, whose senders hold the values in memory anyway. A single larger one may wait
-    /// alone.
+    /// The queue limit for large messages, whose senders hold the values in memory anyway. A message that exceeds it is
+    /// accepted if the queue is empty.
     public var maximumLargeQueueBytes = 256 << 20
-    /// The maximum number of incoming connections that have not identified themselves; more are closed at once.
+    /// The maximum number of incoming connections that have not identified themselves. Further ones are closed
+    /// immediately.
     public var maximumStrangers = 64
-    /// How often the same reason for refusing connections is reported.
+    /// The minimum interval between reports of the same reason for rejecting a connection.
     public var repeatReason: Duration = .seconds(10)
 
     public init() {}

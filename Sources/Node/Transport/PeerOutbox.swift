@@ -1,17 +1,17 @@
 internal import KVSystem
 internal import Synchronization
 
-/// The messages that wait for one peer. Any thread fills it, and the event loop empties it.
+/// The messages that are queued for one peer. Any thread fills the outbox, and the event loop drains it.
 ///
 /// Heartbeats must neither wait behind data nor find the queue full of it, or leaders could not show that they are
-/// alive. So only a little data joins them in the queue that is sent next; the rest waits in a `PeerBacklog` or a
+/// alive. So only a little data shares the queue that is sent next with them; the rest waits in a `PeerBacklog` or a
 /// `LargeMessageQueue`. The protocol tolerates messages that arrive out of order.
 final class PeerOutbox: Sendable {
-    /// The length from which on a message counts as large.
+    /// The minimum length of a large message.
     static let largeLength = PeerCodec.targetFrameLength
-    /// The same for responses to a candidate, whose repetitions would fill a slow link.
+    /// The same for responses to a candidate, whose duplicates would saturate a slow link.
     private static let largeElectionLength: Int = 16 << 10
-    /// How much data an urgent message may find ahead of it: a tenth of a second at 10 Mbit/s.
+    /// How much data may be queued ahead of an urgent message: a tenth of a second at 10 Mbit/s.
     private static let readyBytes: Int = 128 << 10
     private static let turnBytes: Int = 64 << 10
 
@@ -23,7 +23,7 @@ final class PeerOutbox: Sendable {
         var backlog = PeerBacklog()
         var large = LargeMessageQueue()
         var isOpen = false
-        /// Whether the loop will look at the queue anyway, so that it need not be woken.
+        /// Whether the loop will check the queue anyway, so that it need not be woken.
         var isAwake = false
     }
 
@@ -40,12 +40,12 @@ final class PeerOutbox: Sendable {
         state.locked { $0.bytes + $0.backlog.bytes >= maximumBytes / 2 || $0.large.bytes >= maximumLargeBytes / 2 }
     }
 
-    /// The memory of a waiting message: its place in the array and its content.
+    /// The memory use of a queued message: its array element and its content.
     static func cost(of message: PeerMessage) -> Int {
         MemoryLayout<PeerMessage>.stride + PeerCodec.length(of: message)
     }
 
-    /// Appends the messages that fit; the rest is dropped. `wake` tells the caller to wake the loop.
+    /// Appends the messages that fit, and drops the rest. If `wake` is `true`, the caller must wake the loop.
     func append(_ messages: [PeerMessage]) -> (wake: Bool, dropped: Int) {
         var cost = 0
         for message in messages { cost += PeerOutbox.cost(of: message) }
@@ -66,7 +66,8 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Returns `false` if the message is dropped for lack of space. A repetition that is left out is not lost.
+    /// Returns `false` if the message is dropped for lack of space. A duplicate that is skipped does not count as
+    /// dropped.
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
         let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
         if let identity = queued.identity { state.large.remove(supersededBy: identity) }
@@ -119,7 +120,7 @@ final class PeerOutbox: Sendable {
     /// Removes the large message that was taken and has been sent.
     func releaseLarge() { state.locked { $0.large.release() } }
 
-    /// To be called about every 50 ms.
+    /// Call about every 50 ms.
     func tick() { state.locked { $0.large.tick() } }
 
     func open() {

@@ -30,7 +30,7 @@ struct PeerPiece {
         self.offset = Int(offset)
     }
 
-    /// The header of the part: both are written one after the other, without copying.
+    /// The header of the piece. It is written directly before the part, which therefore need not be copied.
     func head(allocator: ByteBufferAllocator) -> ByteBuffer {
         var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + PeerPiece.headerLength)
         buffer.writeInteger(UInt32(1 + PeerPiece.headerLength + part.readableBytes), endianness: .little)
@@ -43,12 +43,12 @@ struct PeerPiece {
 
 /// A large frame that is sent in parts.
 struct PeerParcel {
-    /// Whether the frame must be sent as a whole, as before level 6, so that all other messages wait for its end.
+    /// Whether the frame must be sent in one piece, as before level 6, so that all other messages wait until it ends.
     let isWhole: Bool
     private let total: Int
     private var rest: ByteBuffer
 
-    /// - Parameter frame: one of messages, with its prefix.
+    /// - Parameter frame: a frame of messages, including its prefix.
     init(_ frame: ByteBuffer, isWhole: Bool) {
         self.isWhole = isWhole
         rest = frame
@@ -74,7 +74,7 @@ struct PeerParcel {
 struct PeerAssembly {
     private var content = ByteBuffer()
 
-    /// Returns the whole content with its last piece.
+    /// Adds a piece, and returns the whole content if it was the last one.
     mutating func add(_ piece: PeerPiece) throws(PeerCodecError) -> ByteBuffer? {
         var part = piece.part
         guard piece.total < PeerCodec.maximumFrameLength, part.readableBytes > 0, piece.offset == content.readableBytes,

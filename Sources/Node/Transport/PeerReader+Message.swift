@@ -3,7 +3,7 @@ internal import KVReplication
 
 /// The reading side of the layouts in `PeerSink+Message.swift` and `PeerSink+Request.swift`.
 extension PeerReader {
-    /// The next message; `nil` when its record does not match its checksum and key, and was skipped.
+    /// The next message; `nil` if it was skipped because its record does not match its checksum and key.
     mutating func message() throws(PeerCodecError) -> PeerMessage? {
         let raw = try number(UInt8.self)
         let isRepeated = raw & PeerTag.isRepeated != 0
@@ -143,7 +143,7 @@ extension PeerReader {
         return first..<end
     }
 
-    /// `nil` when a record in it does not match its checksum.
+    /// Reads a transaction record. Returns `nil` if a record in it does not match its checksum.
     private mutating func register() throws(PeerCodecError) -> Register? {
         var register = Register(version: try version(), entries: [])
         var isIntact = true

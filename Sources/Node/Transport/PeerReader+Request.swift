@@ -113,8 +113,8 @@ extension PeerReader {
         }
     }
 
-    /// - Parameter isNested: whether it is part of a transaction. A transaction in it is refused, as a few bytes could
-    ///   ask for a deep recursion; likewise below.
+    /// - Parameter isNested: whether the operation is part of a transaction. A nested transaction is rejected, because
+    ///   a few bytes could otherwise cause a deep recursion. The same applies to `outcome`.
     private mutating func operation(isNested: Bool = false) throws(PeerCodecError) -> Operation {
         let raw = try number(UInt8.self)
         guard let tag = PeerOperationTag(rawValue: raw) else { throw .unknownTag(.operation, raw) }

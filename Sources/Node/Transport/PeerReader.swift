@@ -1,8 +1,8 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// Reads parts from the untrusted bytes of a peer. Every length is compared with the rest before anything is read or
-/// allocated, so that no input can stop the process. Valid only as long as the underlying memory.
+/// Reads fields from the untrusted bytes of a peer. Every length is checked against the remaining bytes before anything
+/// is read or allocated, so that no input can crash the process. Valid only as long as the underlying memory.
 struct PeerReader {
     private var cursor: UnsafeRawPointer?
     private(set) var left: Int
@@ -10,8 +10,8 @@ struct PeerReader {
     var context: PeerContext?
     private var lastKey = Key(unchecked: [])
     private var lastVersion = Version.zero
-    /// The number of bytes that keys may still share with earlier ones. It bounds the memory for a frame, as a few
-    /// bytes can stand for a long key. Senders count whole keys when they fill a frame.
+    /// The number of bytes that keys may still share with earlier ones. It bounds the memory for a frame, because a few
+    /// bytes can encode a long key. Senders count whole keys when they fill a frame.
     private var sharedRoom = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
@@ -19,7 +19,7 @@ struct PeerReader {
         left = bytes.count
     }
 
-    /// The next `length` bytes, for reads at fixed places within them.
+    /// The next `length` bytes, for reads at fixed offsets within them.
     @inline(__always)
     mutating func take(_ length: Int) throws(PeerCodecError) -> UnsafeRawBufferPointer {
         guard left >= length, let start = cursor else { throw .truncated }
@@ -42,7 +42,8 @@ struct PeerReader {
         }
     }
 
-    /// A count of elements that take at least `minimumSize` bytes each, so that it can't exceed what the rest can hold.
+    /// Reads a count of elements that take at least `minimumSize` bytes each, and checks that the remaining bytes can
+    /// hold that many.
     mutating func count(of minimumSize: Int) throws(PeerCodecError) -> Int {
         let count = Int(try number(UInt32.self))
         guard count <= left / minimumSize else { throw .truncated }
@@ -54,7 +55,7 @@ struct PeerReader {
         [UInt8](try take(length))
     }
 
-    /// See `PeerWriter`.
+    /// Reads a varint: see `PeerWriter`.
     @inline(__always)
     private mutating func variable() throws(PeerCodecError) -> UInt64 {
         let first = try number(UInt8.self)
@@ -93,7 +94,7 @@ struct PeerReader {
         return lastKey
     }
 
-    /// Joins the first `shared` bytes of the previous key and these.
+    /// Builds a key from the first `shared` bytes of the previous key, followed by `rest`.
     private func joined(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
         let (length, lastKey) = (shared + rest.count, lastKey.bytes)
         return try withUnsafeTemporaryAllocation(byteCount: length, alignment: 8) { whole throws(PeerCodecError) in
@@ -188,8 +189,8 @@ struct PeerReader {
         return Membership(epoch: epoch, members: members, previous: previous, joined: joined)
     }
 
-    /// A membership and its quorum sizes, one byte each: write and read of the members, then of the previous ones, 0
-    /// where there are none.
+    /// Reads a membership and its quorum sizes, one byte each: the write and read quorums of the members, then those of
+    /// the previous members. A missing quorum is encoded as 0.
     mutating func sizedMembership() throws(PeerCodecError) -> Membership {
         var membership = try membership()
         membership.quorum = try quorum()
@@ -212,7 +213,7 @@ struct PeerReader {
 }
 
 extension UnsafeRawBufferPointer {
-    /// The little-endian number at a position that was already checked.
+    /// The little-endian number at an offset that has already been bounds-checked.
     @inline(__always)
     func number<Number: FixedWidthInteger>(at offset: Int, _ type: Number.Type) -> Number {
         Number(littleEndian: loadUnaligned(fromByteOffset: offset, as: Number.self))
@@ -223,14 +224,14 @@ extension UnsafeRawBufferPointer {
         Ballot(counter: number(at: offset, UInt64.self), node: NodeID(number(at: offset + 8, UInt32.self)))
     }
 
-    /// Whether there are bytes, each of them from 1 to 127.
+    /// Whether the buffer is not empty, and every byte is from 1 to 127.
     @inline(__always)
     var isPlain: Bool {
         var offset = 0
         var rest: UInt64 = 0
         while count - offset >= 8 {
             let word = loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-            // The high bit of a byte is set in `word` when it is above 127, in the difference when it is 0.
+            // A byte's high bit is set in `word` if the byte is above 127, and in the difference if it is 0.
             rest |= (word | (word &- 0x0101_0101_0101_0101)) & 0x8080_8080_8080_8080
             offset += 8
         }

@@ -2,19 +2,19 @@ internal import KVProtocols
 internal import KVReplication
 
 /// The layout of messages between machines: tag u8, partition u16, epoch u64, ballot (u64, u32), purge epoch u64, then
-/// the parts of the case. With `PeerTag.isRepeated` in the tag, the fields from partition to purge epoch are omitted,
+/// the fields of the case. With `PeerTag.isRepeated` in the tag, the fields from partition to purge epoch are omitted,
 /// and equal those of the previous machine message in the frame. Counts are u32; an optional is a flag byte, followed
 /// by its content if there is any.
 ///
-/// Some parts contain only the difference from the previous one in the frame. Variable numbers have seven bits in a
-/// byte, the lowest first.
+/// Some fields are encoded as a delta from the previous one in the frame. A varint has seven bits per byte, lowest
+/// first.
 ///
-///     key      variable: bytes shared with the key before; variable: the number of others, which follow. Both are 0
-///              for no key.
-///     version  PeerVersionTag; the ballot, unless it is the same; variable: the sequence, or its distance from the one
-///              before, doubled, and one less than that when it is lower. Before the first version comes the header's
-///              ballot with sequence 0.
-///     record   PeerRecordFlag; checksum u32; version; expiry u64, if any; variable: the value's length, unless it is a
+///     key      varint: the number of bytes shared with the previous key; varint: the number of remaining bytes, which
+///              follow. Both are 0 for no key.
+///     version  `PeerVersionTag`; the ballot, unless it is unchanged; varint: the sequence, or its distance from the
+///              previous one in zigzag encoding (doubled, minus one if the sequence is lower). For the first version,
+///              the previous one is the header's ballot with sequence 0.
+///     record   `PeerRecordFlag`; checksum u32; version; expiry u64, if any; varint: the value's length, unless it is a
 ///              tombstone
 extension PeerSink {
     @inline(__always)
@@ -221,7 +221,7 @@ extension PeerSink {
         }
     }
 
-    /// Writes a membership, followed by its quorum sizes if it has some, for which the message has a tag of its own.
+    /// Writes a membership, followed by its quorum sizes if it has any. A message with quorum sizes has a separate tag.
     mutating func put(_ membership: Membership) {
         put(membership.epoch)
         put(membership.members)

@@ -1,7 +1,7 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// The layout of questions and answers between shells: tag u8, id u64, then the parts of the case.
+/// The layout of requests and replies between nodes: tag u8, ID u64, then the fields of the case.
 extension PeerSink {
     mutating func put(_ id: UInt64, _ request: PeerRequest) {
         switch request {

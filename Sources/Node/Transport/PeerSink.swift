@@ -1,8 +1,8 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// The encoder's output. The layout is written once, generically: one pass over it counts bytes, the next writes them.
-/// Both are specialised, so that neither costs a call per part.
+/// The encoder's output. The layout is defined once, generically: one pass counts the bytes, and the next writes them.
+/// Both passes are specialized, so that neither costs a call per field.
 protocol PeerSink {
     /// Writes the beginning of a machine's message.
     mutating func start(_ tag: PeerTag, _ context: PeerContext)
@@ -23,7 +23,7 @@ struct PeerContext: Hashable {
     let header: Header
 }
 
-/// Counts the maximum length of parts, whatever precedes them.
+/// Computes an upper bound on the encoded length of fields, regardless of the fields that precede them.
 struct PeerSizer: PeerSink {
     private(set) var count = 0
 
@@ -39,7 +39,7 @@ struct PeerSizer: PeerSink {
     @inline(__always)
     mutating func put(_ key: Key) { count += 4 + key.bytes.count }
 
-    /// Tag, ballot, and ten bytes for the longest variable number.
+    /// Tag, ballot, and ten bytes for the longest varint.
     @inline(__always)
     mutating func put(_ version: Version?) { count += version == nil ? 1 : 23 }
 
@@ -48,11 +48,11 @@ struct PeerSizer: PeerSink {
     mutating func put(_ header: RecordHeader) { count += 1 + 4 + 23 + 8 + 5 }
 }
 
-/// Writes into memory of the length that `PeerSizer` counted. Exceeding it is a programming error and stops the process
+/// Writes into memory of the length that `PeerSizer` computed. Exceeding that length is a programming error, and traps
 /// before anything is overwritten.
 ///
-/// Data that is already in the frame is not repeated: partition and header of a message, the prefix of a key, the
-/// ballot of a version. Machines send many keys of one partition in a row, with consecutive versions.
+/// Data that is already in the frame is not repeated: a message's partition and header, a key's prefix, and a version's
+/// ballot. Machines send many keys of one partition in a row, with consecutive versions.
 struct PeerWriter: PeerSink {
     private let bytes: UnsafeMutableRawBufferPointer
     private(set) var count = 0
@@ -98,7 +98,7 @@ struct PeerWriter: PeerSink {
             put(variable: UInt64(bytes.count - shared))
             put(UnsafeRawBufferPointer(rebasing: bytes[shared...]))
         }
-        // An empty key stands for none.
+        // An empty key encodes the absence of a key.
         if !key.bytes.isEmpty { self.key = key }
     }
 
@@ -127,7 +127,7 @@ struct PeerWriter: PeerSink {
         if !header.isTombstone { put(variable: UInt64(header.valueLength)) }
     }
 
-    /// Seven bits in a byte, the lowest first; the eighth says that more follow.
+    /// Writes a varint: seven bits per byte, lowest first. The eighth bit is set if more bytes follow.
     @inline(__always)
     private mutating func put(variable number: UInt64) {
         var rest = number

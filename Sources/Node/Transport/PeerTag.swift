@@ -1,5 +1,5 @@
-/// The first byte of every message. Numbers are never reused and layouts never change: every addition has a new tag,
-/// which is sent only from the cluster level on that introduced it (`ClusterLevel`).
+/// The first byte of every message. Numbers are never reused and layouts never change: every addition gets a new tag,
+/// which is sent only once the cluster has reached the level that introduced it (`ClusterLevel`).
 enum PeerTag: UInt8 {
     case preVote = 1
     case preVoteGranted = 2
@@ -73,12 +73,12 @@ enum PeerTag: UInt8 {
     static let isRepeated: UInt8 = 0x80
 }
 
-/// The form of a version.
+/// How a version is encoded.
 enum PeerVersionTag: UInt8 {
     case none = 0
     /// Ballot and sequence.
     case whole = 1
-    /// The difference of the sequence; the ballot is that of the previous version.
+    /// The delta of the sequence. The ballot is that of the previous version.
     case sameBallot = 2
 }
 

@@ -1,17 +1,17 @@
-/// A peer without a link, and why.
+/// A peer without a link, and the reason.
 public struct PeerTrouble: Hashable, Sendable {
     public enum Kind: Hashable, Sendable {
-        /// No address is known for its name: its machine may be gone, or names can't be looked up at the moment.
+        /// The peer's host name does not resolve: its machine may be gone, or name resolution is currently failing.
         case nameless
-        /// It can't be reached at its address, or refuses this node.
+        /// The peer cannot be reached at its address, or rejects this node.
         case unreachable
-        /// This node reaches it, but it has not connected to this node.
+        /// This node reaches the peer, but the peer has not connected to this node.
         case unheard
     }
 
     public var peer: PeerAddress
     public var kind: Kind
-    /// The result of the last attempt, for people.
+    /// A human-readable result of the last attempt.
     public var cause: String
     /// Whether the link has been missing for longer than a node takes to start.
     public var isLasting: Bool

@@ -19,7 +19,7 @@ final class ApplicationCalls {
     /// How many milliseconds a node that can reach the leader is used as a relay.
     private static let relayMilliseconds: UInt64 = 1_000
     private static let relayedTimeout: UInt64 = 30_000
-    /// The news of a leadership transfer can overtake the last responses of the previous leader.
+    /// The announcement of a leadership transfer can overtake the previous leader's last responses.
     private static let lastResponseMilliseconds: UInt64 = 50
 
     private let context: CoreContext

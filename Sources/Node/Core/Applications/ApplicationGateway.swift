@@ -3,7 +3,7 @@ package import KVReplication
 import KVSystem
 import KVTransport
 
-/// Reaches the application of any partition. Safe from any thread.
+/// Sends requests to the application of any partition. Thread-safe.
 package protocol ApplicationGateway: Sendable {
     /// The cluster level, as far as this node knows.
     var level: Int { get }

@@ -3,7 +3,8 @@ import KVReplication
 import KVStorage
 import KVSystem
 
-/// A thread for an application's long work. Storage belongs to the core, so each read is a round trip to it.
+/// A thread for an application's long-running work. The core owns the storage, so each read is a round trip to the
+/// core.
 final class ApplicationWorker: PartitionReader, Sendable {
     /// Runs a closure in a turn of the core, or with `nil` if the core has stopped.
     typealias Mailbox = @Sendable (@escaping @Sendable (NodeCore?) -> Void) -> Void
@@ -45,7 +46,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         return { [state] in state.update { if $0.isCancelled[id] != nil { $0.isCancelled[id] = true } } }
     }
 
-    /// The thread exits after the jobs that it has.
+    /// The thread exits after it has run the queued jobs.
     func stop() { state.update { $0.isStopped = true } }
 
     private func serve() {

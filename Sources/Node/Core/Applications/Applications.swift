@@ -8,7 +8,7 @@ final class Applications {
     private let operations: OperationRunner
     private let reads: LocalReads
     private let mailbox: ApplicationWorker.Mailbox?
-    /// Few partitions have one, so a linear search is fast.
+    /// Few partitions have an application, so a linear search is fast.
     private var running: [(host: LeadershipHost, application: any PartitionApplication)] = []
 
     /// - Parameter mailbox: reaches the core from worker threads. Without it, offloaded work runs inline.
@@ -28,7 +28,7 @@ final class Applications {
     func receive(
         _ request: [UInt8], in partition: PartitionID, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void
     ) {
-        // An application would keep the request until a quorum returns, and its caller could not tell the outcome.
+        // An application would hold the request until a quorum returns, and its caller would not know the outcome.
         guard replicas[partition]?.machine.isStranded != true else { return reply(.refused(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)

@@ -1,15 +1,15 @@
 import KVProtocols
 import KVReplication
 
-/// Keeps the expirations of keys with a leading hash tag until an application takes them. It may start a moment after
-/// its leadership. Times are monotonic milliseconds.
+/// Keeps the expirations of keys with a leading hash tag until an application takes them, because the application may
+/// start shortly after its leadership begins. Times are monotonic milliseconds.
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 
     private var tags: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
     private var bytes: Int = 0
     private var nextSweep: UInt64 = 0
-    /// How many were not kept for lack of memory.
+    /// The number of expirations that were dropped because of the memory limit.
     private(set) var dropped: UInt64 = 0
 
     func add(_ expiration: Expiration, now: UInt64) {
@@ -26,7 +26,7 @@ final class ExpirationLog {
         return expirations
     }
 
-    /// Drops the tags that no application has asked for.
+    /// Drops the tags that no application has taken within `retention`.
     func sweep(now: UInt64) {
         guard !tags.isEmpty, now >= nextSweep else { return }
         nextSweep = now + Self.retention / 5

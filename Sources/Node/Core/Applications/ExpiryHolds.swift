@@ -18,7 +18,7 @@ struct ExpiryHolds {
 
     mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
 
-    /// The time by which an operation judges expiry. Clients always get the real time.
+    /// The time against which an operation checks expiry. Client operations always use the real time.
     func wall(for pending: PendingOperation, at wall: UInt64) -> UInt64 {
         switch pending.origin {
         case .client, .batch, .peer, .detour: return wall

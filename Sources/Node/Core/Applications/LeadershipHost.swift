@@ -3,7 +3,7 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Gives an application its partition, for as long as one ballot leads it.
+/// Gives an application access to its partition while this node leads it under one ballot.
 final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
     /// How many milliseconds an application can delay a leadership transfer, during which clients wait.
@@ -22,7 +22,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     private var closingSince: UInt64?
     private var isDelayingHandOver = false
     private var isWorkerFailureLogged = false
-    /// Tests replace it with one that fails.
+    /// Tests replace this with a factory that fails.
     var makeWorker: (PartitionID, NodeClock, @escaping ApplicationWorker.Mailbox) throws -> ApplicationWorker = {
         try ApplicationWorker($0, clock: $1, mailbox: $2)
     }
@@ -41,7 +41,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func delayHandOver(_ isWanted: Bool) {
         guard isWanted || isDelayingHandOver, isCurrent, let replica = replicas[partition] else { return }
-        // The machine would reject them too, but only after a prefetch, for which the transfer would have to wait.
+        // The machine would also reject the queued operations, but only after a prefetch, which would delay the
+        // transfer.
         if isClosing { operations.rejectQueued(ofApplicationIn: partition) }
         closingSince = isClosing ? closingSince ?? now : nil
         let delays = isWanted && now < (closingSince ?? now) + Self.longestDelay
@@ -82,7 +83,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
             })
     }
 
-    /// A large transaction gets longer, because it would be repeated although a slow link was still carrying it.
+    /// A large transaction gets a longer timeout. Otherwise it would be retried while a slow link was still carrying
+    /// it.
     static func timeout(of operation: Operation) -> UInt64 {
         var bytes = 0
         if case .transaction(let transaction) = operation {
@@ -102,7 +104,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func directlyFollows(_ end: LeadershipEnd) -> Bool? {
         guard isCurrent, let replica = replicas[partition] else { return false }
-        // After that time, the log may have dropped expirations before the application asked for them.
+        // The log may have dropped older expirations before the application took them.
         return replica.machine.directlyFollows(end, since: now - min(now, ExpirationLog.retention - 1))
     }
 

@@ -4,7 +4,7 @@ import KVStorage
 import KVTransport
 import Logging
 
-/// This node's identity, its cluster map and its recovery fence: learned from the controller, stored with the data.
+/// This node's identity, cluster map and recovery fence. They come from the controller and are stored with the data.
 final class ClusterState {
     /// The state that a process starts with.
     struct Stored {
@@ -74,7 +74,8 @@ final class ClusterState {
     func note(refusal: String?) { controllerRefusal = refusal }
     func note(lost mark: JournalMark) { lostMark = mark }
 
-    /// If a recovery has dropped this node, its data may now have writes that exist nowhere else.
+    /// Records that the node has served in this boot. If a recovery has dropped the node, its data may now have writes
+    /// that exist nowhere else.
     func noteService() {
         guard servedBoot != identity.boot else { return }
         service = Service(node: me, boot: identity.boot)
@@ -124,7 +125,7 @@ final class ClusterState {
         }
     }
 
-    /// Returns whether the fence was lower.
+    /// Returns whether the fence was raised.
     func raiseFence(to epoch: UInt64) -> Bool {
         guard epoch > fence else { return false }
         context.storage.saveNode(Self.fenceName, Array(String(epoch).utf8))
@@ -146,8 +147,8 @@ final class ClusterState {
         }
     }
 
-    /// A directory that was restored from a copy continues under a new incarnation, which the recovery's map names. If
-    /// the machine that it was copied from comes back, it is not mistaken for this node.
+    /// A directory that was restored from a copy continues under a new incarnation, which the recovery's map specifies.
+    /// If the original machine comes back, it is not mistaken for this node.
     private func takeIncarnation(from map: ClusterMap) {
         guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
         else { return }

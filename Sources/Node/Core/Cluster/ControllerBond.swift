@@ -3,8 +3,8 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// A node's relation to its controller: whether it trusts it, and what it has to report besides figures. The heartbeats
-/// write it; the node's status reads it.
+/// The state of a node's relationship with its controller: whether it trusts the controller, and which reports it must
+/// send in addition to statistics. Heartbeats update it, and the node's status reads it.
 final class ControllerBond: Sendable {
     private struct State {
         var trust = ControllerTrust()
@@ -12,9 +12,9 @@ final class ControllerBond: Sendable {
         var objection: ControllerTrust.Objection?
         var sentence: String?
         var successionReason: String?
-        /// The controller that must be sent this node's holdings; 0 means whichever answers next.
+        /// The controller that must be sent this node's `Holdings`; 0 means the next one that responds.
         var owed: UInt64?
-        /// The last controller that was sent the holdings without having asked.
+        /// The last controller that was sent the holdings unsolicited.
         var told: UInt64?
         var checksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
         var aside: [String]?
@@ -22,7 +22,7 @@ final class ControllerBond: Sendable {
         var trafficAt: UInt64 = 0
     }
 
-    /// The interval between checks whether a person has removed the folders that were set aside.
+    /// The interval between checks for whether an operator has removed the directories that were moved aside.
     private static let asideMilliseconds: UInt64 = 10_000
     private static let trafficMilliseconds: UInt64 = 4_900
 
@@ -35,14 +35,14 @@ final class ControllerBond: Sendable {
         state = Mutex(State(position: StartPosition(found: found)))
     }
 
-    /// Why the controller's last answer was ignored, in a sentence for a person.
+    /// Why the controller's last reply was ignored, as a human-readable sentence.
     var complaint: String? { state.locked { $0.sentence } }
 
-    /// Why this node has to start again with an empty folder; `nil` while it need not.
+    /// Why this node must restart with an empty data directory; `nil` if it need not.
     var successionReason: String? { state.locked { $0.successionReason } }
 
-    /// Judges an answer.
-    /// - Returns: whether it counts, and the objection to it when that is a new one.
+    /// Decides whether to trust a reply.
+    /// - Returns: whether the reply is trusted, and the objection to it if that has changed.
     func weigh(
         _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
     ) -> (isHeeded: Bool, news: String?) {
@@ -61,14 +61,15 @@ final class ControllerBond: Sendable {
         }
     }
 
-    /// The journal position to show to the controller: see `StartPosition`.
+    /// The journal position to report to the controller: see `StartPosition`.
     func shownPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.shown(durable) } }
     func welcomed() { state.locked { $0.position.welcomed() } }
 
     /// When this is not `nil`, the next heartbeat carries this node's holdings.
     var owed: UInt64? { state.locked { $0.owed } }
 
-    /// - Parameter controller: is sent the holdings once, without having asked; 0 when the controller asked for them.
+    /// - Parameter controller: the controller to send the holdings to once, unsolicited; 0 if the controller requested
+    ///   them.
     func oweHoldings(to controller: UInt64 = 0) {
         state.locked { state in
             guard controller == 0 || state.told != controller else { return }
@@ -76,7 +77,7 @@ final class ControllerBond: Sendable {
         }
     }
 
-    /// The heartbeat with the holdings has arrived.
+    /// Records that the heartbeat with the holdings was delivered.
     func delivered(_ owed: UInt64?) {
         state.locked { state in
             guard let owed else { return }
@@ -95,8 +96,8 @@ final class ControllerBond: Sendable {
         }
     }
 
-    /// The folders that hold this node's earlier data, set aside when it started again as a new member; `nil` when a
-    /// person has removed them all. Reads the disk every 10 seconds at most.
+    /// The directories with this node's earlier data, which were moved aside when it restarted as a new member; `nil`
+    /// once an operator has removed them all. Reads the disk at most every 10 seconds.
     func setAside(now: UInt64) -> [String]? {
         let known = state.locked { state -> [String]? in
             if state.aside != nil, now < state.asideSeen + Self.asideMilliseconds { return state.aside }
@@ -104,13 +105,13 @@ final class ControllerBond: Sendable {
             return nil
         }
         if let known { return known.isEmpty ? nil : known }
-        // Only a start adds folders, so the whole data folder, which may be long, is listed once.
+        // Only startup adds such directories, so the data directory, which may have many entries, is listed only once.
         let found = folder.keptAside(of: state.locked { $0.aside })
         state.locked { $0.aside = found }
         return found.isEmpty ? nil : found
     }
 
-    /// Whether the controller is to hear of the clients' operations again: every 5 seconds.
+    /// Whether the next report of client traffic to the controller is due. It is sent every 5 seconds.
     func isTrafficDue(now: UInt64) -> Bool {
         state.locked { state in
             guard now >= state.trafficAt + Self.trafficMilliseconds else { return false }
@@ -119,14 +120,13 @@ final class ControllerBond: Sendable {
         }
     }
 
-    /// The controller gave this node's place to a new member: the data is set aside and the node starts again as that
-    /// member.
+    /// Records that the controller has replaced this node with a new member. The node then moves its data aside and
+    /// restarts as that member.
     func beginAnew(because reason: String) { state.locked { $0.successionReason = reason } }
 }
 
-/// `Node.run` throws this when the controller made the node a new member while it holds data: the caller sets the
-/// folder aside (`DataFolder.setAside`) and starts the node again. The node has stopped cleanly and released the
-/// folder.
+/// Thrown by `Node.run` if the controller has made the node a new member while it holds data. The caller moves the data
+/// aside (`DataFolder.setAside`) and restarts the node. The node has stopped cleanly and released its data directory.
 public struct NodeSucceeded: Error, Hashable, Sendable, CustomStringConvertible {
     /// Why the controller made the node a new member.
     public var reason: String

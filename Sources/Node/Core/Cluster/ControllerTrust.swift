@@ -1,36 +1,38 @@
 import KVProtocols
 
-/// Decides which controller a node believes: one of its own cluster, while no other controller answers and its map is
-/// not older than the node's.
+/// Decides whether a node trusts a controller. The controller must belong to the node's cluster, be the only one that
+/// responds, and have a map that is not older than the node's.
 ///
-/// A controller that lost its folder, or runs on an old copy, has outdated state: the node's own then counts for more.
+/// A controller that lost its data directory, or runs on an old copy of it, has outdated state. The node's own state
+/// then takes precedence.
 struct ControllerTrust: Sendable {
-    /// Why an answer is ignored.
+    /// Why a reply is ignored.
     enum Objection: Hashable, Sendable {
         case contested
         case foreign(UInt64)
         case outdated(UInt64)
     }
 
-    /// When two controllers answer, one of them must have been silent for this long before the other one counts.
+    /// If two controllers respond, one of them must be silent for this long before the other is trusted.
     static let silenceMilliseconds: UInt64 = 5_000
     private static let maximumNumbers = 8
 
-    /// The numbers of the controllers that answered within that time, the latest last.
+    /// The numbers of the controllers that responded within `silenceMilliseconds`, most recent last.
     private var heard: [(number: UInt64, at: UInt64)] = []
     private(set) var isContested = false
     private var elected: (ballot: Ballot, at: UInt64)?
 
-    /// Returns whether an embedded controller is the newest one. Elections order these, so alternating responses are
-    /// not a conflict. Ballots are forgotten after a silence, because restoring the voters from copies lowers them.
+    /// Returns whether an embedded controller is the newest one. Elections order embedded controllers, so alternating
+    /// responses are not a conflict. Ballots are forgotten after a silence, because restoring the voters from copies
+    /// lowers their ballots.
     mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
         if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
         (elected, heard, isContested) = ((ballot, now), [], false)
         return true
     }
 
-    /// Records which controller answered. A new number is a restarted controller; a number that returns after another
-    /// one means that two controllers are running.
+    /// Records which controller responded. A new number means a restarted controller. A number that reappears after
+    /// another one means that two controllers are running.
     mutating func hear(_ number: UInt64, now: UInt64) {
         heard.removeAll { now >= $0.at + Self.silenceMilliseconds }
         if let known = heard.firstIndex(where: { $0.number == number }) {
@@ -42,15 +44,15 @@ struct ControllerTrust: Sendable {
         if heard.count > Self.maximumNumbers { heard.removeFirst() }
     }
 
-    /// Why this answer is ignored; `nil` when it counts.
+    /// Why this reply is ignored; `nil` if it is trusted.
     /// - Parameters:
-    ///   - cluster: the node's cluster; 0 while it belongs to none, or holds no data of one.
-    ///   - epoch: an older map than this is rejected.
+    ///   - cluster: the node's cluster; 0 while it belongs to none, or holds no cluster's data.
+    ///   - epoch: a map older than this is rejected.
     func objection(to reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> Objection? {
         if isContested { return .contested }
         guard cluster != 0 else { return nil }
         if reply.cluster != cluster { return .foreign(reply.cluster) }
-        // Programs of level 5 don't send the epoch of their map.
+        // Releases of cluster level 5 do not send their map epoch.
         guard reply.verdict != .welcome, reply.fence == nil, let theirs = reply.mapEpoch, theirs < epoch else {
             return nil
         }
@@ -59,7 +61,7 @@ struct ControllerTrust: Sendable {
 }
 
 extension ControllerTrust.Objection {
-    /// The problem and its remedy, for status and log.
+    /// The problem and its remedy, for the status and the log.
     func sentence(cluster: UInt64, epoch: UInt64) -> String {
         switch self {
         case .contested:

@@ -2,8 +2,8 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Tracks whether this process is known to be its node, or may be a copy of one that is still running
-/// (docs/maintainers/protocol.md, "Copies").
+/// Tracks whether this process is confirmed to be the node that its data directory names, or may be a copy of a node
+/// that is still running (docs/maintainers/protocol.md, "Copies").
 final class CopyGuard: Sendable {
     private struct State {
         var isConfirmed: Bool = false
@@ -28,7 +28,7 @@ final class CopyGuard: Sendable {
 
     /// Call after each heartbeat. Without a controller the links resume, because electing one may need them.
     /// - Parameter reply: `nil` if there was none.
-    /// - Returns: the identity to show to peers, if it changes. One without a cluster has no links.
+    /// - Returns: the identity to present to peers, if it changes. An identity without a cluster gets no links.
     func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
         // A relayed map does not show whether there is a controller.
         if let reply, reply.isRelay == true, reply.controller == nil { return nil }

@@ -10,13 +10,13 @@ struct HeartbeatExchange: Sendable {
     enum Step: Equatable, Sendable {
         /// The reply came from a controller that this node does not trust.
         case ignored
-        /// Send the next heartbeat after this many milliseconds; `nil`: at the usual interval.
+        /// Send the next heartbeat after this many milliseconds, or at the usual interval if `nil`.
         case wait(Int?)
         /// Call `install`.
         case accepted
-        /// Once the identity is durable, show it to peers, call `install`, and send the next heartbeat immediately.
+        /// Once the identity is durable, present it to peers, call `install`, and send the next heartbeat immediately.
         case newIdentity(NodeIdentity)
-        /// The node has to set its data aside and restart: see `NodeSucceeded`.
+        /// The node must move its data aside and restart: see `NodeSucceeded`.
         case succeeded
     }
 
@@ -29,14 +29,14 @@ struct HeartbeatExchange: Sendable {
     let logger: Logger
     let copies = CopyGuard()
 
-    /// The controller may ask for more frequent heartbeats, at most one every 50 ms, and never for less frequent ones:
-    /// they are how it judges which nodes are alive.
+    /// The controller may request more frequent heartbeats, at most one every 50 ms. It cannot request less frequent
+    /// ones, because it relies on them to detect failed nodes.
     static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
         guard let wanted else { return usual }
         return min(usual, UInt64(max(50, wanted)))
     }
 
-    /// The caller adds the state of the links, and the holdings if they are owed.
+    /// The caller adds the state of the links, and the holdings if they are due.
     func heartbeat(from report: CoreReport) -> Heartbeat {
         let (identity, now) = (report.identity, clock.monotonicMilliseconds())
         var heartbeat = Heartbeat(
@@ -84,7 +84,7 @@ struct HeartbeatExchange: Sendable {
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
         // A removed node can run a recovery of its own, which must not stop the cluster.
         if reply.isDropped == true, let host = reply.ballot?.node, cluster.map?.node(host) == nil { return .ignored }
-        // A separate controller that still responds runs on a copy of its directory from before its retirement.
+        // A separate controller that still responds is running on a copy of its directory from before it was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
         if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
         core.peers.silent = reply.silent ?? []
@@ -92,7 +92,7 @@ struct HeartbeatExchange: Sendable {
         if reply.isYielding == true { core.peers.resetBackoff() }
         if let fence = reply.fence {
             if cluster.raiseFence(to: fence) { core.replicas.stepAll(.fence(fence)) }
-            // Until it has the holdings, the controller asks again. With a full disk that may take hours.
+            // The controller repeats its request until it has the holdings. With a full disk, that may take hours.
             if cluster.isFenceDurable { bond.oweHoldings() }
             return .wait(Self.recoveryMilliseconds)
         }
@@ -144,12 +144,12 @@ struct HeartbeatExchange: Sendable {
     }
 
     /// Installs the map of an accepted reply, within a turn of the core.
-    /// - Returns: the identity to show to the map's nodes, which a recovery may change; `nil` if the map is fenced.
+    /// - Returns: the identity to present to the map's nodes, which a recovery may change; `nil` if the map is fenced.
     func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {
         guard map.epoch >= core.cluster.fence else { return nil }
         core.system.prepare(for: map)
         if core.cluster.adopt(map) {
-            // A recovery has judged this node, and no controller can welcome it before it votes.
+            // A recovery has already vetted this node, and no controller can welcome it before it votes.
             if map.system != nil, map.epoch == core.cluster.fence { core.cluster.note(refusal: nil) }
             core.replicas.install(map)
             core.system.install(map)

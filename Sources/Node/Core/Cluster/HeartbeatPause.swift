@@ -1,20 +1,20 @@
 import KVSystem
 import Synchronization
 
-/// The pause between two heartbeats. It ends early when something happened that the controller waits for, such as a
-/// step in the move of a partition.
+/// The pause between two heartbeats. It ends early on an event that the controller is waiting for, such as a step in a
+/// partition move.
 final class HeartbeatPause: Sendable {
     private struct State {
         var sleeper: Task<Void, Never>?
         var isHurried = false
     }
 
-    /// The shortest time between two heartbeats in milliseconds, whatever happens.
+    /// The minimum time between two heartbeats, in milliseconds.
     static let shortest: Int64 = 20
 
     private let state = Mutex(State())
 
-    /// Ends the current pause, or the next one. Safe from any thread; repeated calls are cheap.
+    /// Ends the current pause, or the next one. Thread-safe; repeated calls are cheap.
     func hurry() {
         state.locked { state in
             state.isHurried = true
@@ -29,7 +29,7 @@ final class HeartbeatPause: Sendable {
         let left = milliseconds - Self.shortest
         let sleeper = state.locked { state -> Task<Void, Never>? in
             guard left > 0, !state.isHurried else { return nil }
-            // The error only says that the sleep was cancelled, which its end shows already.
+            // The error only signals cancellation, which needs no handling here.
             let sleeper = Task { _ = try? await Task.sleep(for: .milliseconds(left)) }
             state.sleeper = sleeper
             return sleeper

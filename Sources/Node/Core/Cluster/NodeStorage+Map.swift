@@ -2,9 +2,9 @@ import FoundationEssentials
 import KVProtocols
 import KVStorage
 
-/// The cluster map in the node's metadata. A metadata value has at most 1 MiB, and the map of 16,384 partitions is
-/// larger, so it is stored in parts. There are two sets of parts, and a head that names the current set and is written
-/// last: a crash during a write leaves the previous map intact.
+/// Stores the cluster map in the node's metadata. A metadata value is limited to 1 MiB, and a map of 16,384 partitions
+/// is larger, so it is stored in parts. There are two sets of parts, and a head that names the current set. The head is
+/// written last, so a crash during a write leaves the previous map intact.
 extension NodeStorage {
     private struct Head: Codable {
         var set: Int
@@ -17,7 +17,7 @@ extension NodeStorage {
 
     static func name(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
 
-    /// Stores the map, durable with the next commit. O(partitions).
+    /// Stores the map, which becomes durable with the next commit. O(partitions).
     func saveMap(_ map: ClusterMap) throws {
         let bytes = try Array(JSONEncoder.sorting.encode(map))
         let old = try mapHead()
@@ -40,8 +40,8 @@ extension NodeStorage {
         saveNode(Self.headName, nil)
     }
 
-    /// The map that was saved last; `nil` when there is none.
-    /// - Throws: `.damaged` when it can't be read, or has another number of partitions; what the storage throws.
+    /// The most recently saved map; `nil` if there is none.
+    /// - Throws: `.damaged` if the map is unreadable or has a different number of partitions, and the storage's errors.
     func savedMap(partitions: Int) throws -> ClusterMap? {
         guard let head = try mapHead() else { return nil }
         var bytes: [UInt8] = []

@@ -47,7 +47,7 @@ extension NodeStorage {
         }
     }
 
-    /// Rejects data whose metadata is missing. The node would take it for a leftover and wipe it.
+    /// Rejects data whose metadata is missing. Otherwise the node would mistake the data for a leftover and wipe it.
     /// - Throws: `.damaged`, and the backend's errors.
     func checkMetadata(partitions: Int) throws(StorageError) {
         let hasIdentity = try node(ClusterState.identityName) != nil

@@ -12,9 +12,9 @@ struct CoreReporter {
         let members = all.filter { $0.machine.isMember }
         let statistics = statistics(core.context)
         core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
-        // Statistics are all that an idle node asks of its backend.
+        // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
-        // A leader also asks its peers for the records that it cannot read during an outage.
+        // During an outage, a leader also fetches unreadable records from its peers. These do not count as corrupt.
         let damaged: Int = all.reduce(0) {
             $0 + max($1.store.damaged.keys.count, outage == nil ? $1.machine.damagedCount : 0)
         }

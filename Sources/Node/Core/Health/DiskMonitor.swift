@@ -2,7 +2,7 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Notices stalls of the node's disk, and logs when its storage degrades or recovers.
+/// Detects stalls of the node's disk, and logs when its storage degrades or recovers.
 final class DiskMonitor {
     /// A reserve may be missing for this many milliseconds, after a start for example, before that is logged.
     private static let reservePatience: UInt64 = 30_000
@@ -13,7 +13,7 @@ final class DiskMonitor {
     private var journalWatch = JournalWatch()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
-    /// When to log that a reserve is missing; `.max` once that is done.
+    /// When to log that a reserve is missing; `.max` once it has been logged.
     private var reserveDeadline: UInt64?
 
     init(context: CoreContext, probe: DiskProbe?) {
@@ -36,7 +36,7 @@ final class DiskMonitor {
             """, metadata: ["missing_bytes": "\(missingBytes)"])
     }
 
-    /// The storage retries several times a second, so only the first error of a period is logged.
+    /// The storage retries several times a second, so only the first error of each degraded period is logged.
     func noteDegraded(_ error: StorageError) {
         if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
         isDegradationLogged = true

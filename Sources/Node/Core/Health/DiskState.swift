@@ -7,9 +7,11 @@ final class DiskState {
     /// A full node repeats its notice at this interval in milliseconds, because a busy link may drop one.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// In `Reserves.standardUnit`. The ballast covers smaller writes if the disk has filled up since it was measured.
+    /// In units of `Reserves.standardUnit`. The ballast covers smaller writes if the disk has filled up since it was
+    /// last measured.
     private static let largeWriteUnits = 8
-    /// Any client can send a pause, so only this many may use the reserves until the disks have space again.
+    /// Any client can send a pause note (`ReclaimNote.isPause`), so only this many may use the reserves until the disks
+    /// have space again.
     static let maximumPauses = 256
 
     let monitor: DiskMonitor
@@ -17,10 +19,10 @@ final class DiskState {
     private let storage: NodeStorage
     private let cluster: ClusterState
     private let peers: Peers
-    /// When each peer last reported a full disk. A leader must know: a value that too few replicas can store has no
-    /// outcome, and its key can't be read until they can.
+    /// When each peer last reported a full disk. A leader needs this because a write that too few replicas can store
+    /// stays unresolved, and its key is unreadable until they can store it.
     private var fullPeers: [NodeID: UInt64] = [:]
-    /// Those of the full peers that had space for removals at their last notice.
+    /// The full peers that had space for removals at their last notice.
     private var peersTakingRemovals: Set<NodeID> = []
     private var lastNotice: (sentAt: UInt64, takesRemovals: Bool)?
     private var allowance: WriteAllowance
@@ -33,7 +35,7 @@ final class DiskState {
             bufferLimit: context.storage.overlayLimitBytes, partitions: context.settings.partitions)
     }
 
-    /// Whether nothing can be stored at the moment.
+    /// Whether the disk currently rejects writes.
     var refusesWrites: Bool { storage.diskCondition != .writable }
 
     var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
@@ -112,17 +114,17 @@ final class DiskState {
         return decision
     }
 
-    /// Whether there is no space for the message, which its sender then resends.
+    /// Whether there is no space for the message. Its sender resends it later.
     func isTooFull(for message: Message) -> Bool {
         guard let bytes = message.storedBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
-        // No flush will help, so the leader and the operator must know.
+        // No flush will free enough space, so the leader and the operator must be notified.
         if decision == .full, !storage.takesDeletesOnly { storage.noteNoSpace(for: bytes) }
         return decision != .accept
     }
 
-    /// Whether the message fills a new replica, and has to wait for space. The controller only estimates a partition's
-    /// size, and gives up a move that does not fit after all.
+    /// Whether the message populates a new replica and must wait for space. The controller only estimates a partition's
+    /// size, and abandons a move that turns out not to fit.
     func postponesMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
         switch message {
         case .copy, .copyAll:
@@ -144,11 +146,12 @@ final class DiskState {
         return storage.spacePolicy(for: bytes)
     }
 
-    /// Whether to store a message although `isTooFull`, because the nodes with space are no write quorum.
+    /// Whether to store a message despite `isTooFull`, because the nodes with space do not form a write quorum.
     ///
-    /// The leader then admits no new values, so this one was in flight or left by an earlier leader. Until it is
-    /// committed it blocks transactions on its keys and scans of its partition, and so the deletes that would free
-    /// space. It needs space only in the journal: a flush that finds the disk full applies later deletes first.
+    /// The leader then admits no new values, so this one was in flight or was left by an earlier leader. Until it is
+    /// committed, it blocks transactions on its keys and scans of its partition, and therefore the deletes that would
+    /// free space. It needs space only in the journal, because a flush that finds the disk full applies later deletes
+    /// first.
     func makesException(for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?)
         -> Bool
     {
@@ -165,11 +168,12 @@ final class DiskState {
             .mayUseReserve(bytes: max(bytes, message.bytes) + promisedBytes(before: message, in: partition))
     }
 
-    /// The journal space for the writes of all begun transactions.
+    /// The journal space needed for the writes of all transactions in progress.
     private var promisedBytes: Int { storage.unapplied.bytes { _, _ in true } }
 
-    /// The journal space for the writes of begun transactions that take precedence over the message. If there is not
-    /// enough for all of them, some must still finish, so that deletes in their partitions can free space for the rest.
+    /// The journal space needed for the writes of transactions in progress that take precedence over the message. If
+    /// there is not enough space for all transactions, some must still finish, so that deletes in their partitions can
+    /// free space for the rest.
     private func promisedBytes(before message: Message, in partition: PartitionID) -> Int {
         guard case .accept(_, let record) = message, storage.unapplied.contains(record.version, in: partition) else {
             return storage.unapplied.bytes { other, _ in other != partition }
@@ -185,20 +189,20 @@ final class DiskState {
 
     private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
 
-    /// Older releases drop every transaction on a full disk, which would leave it without an outcome and its keys
+    /// Older releases drop every transaction on a full disk, which would leave the transaction unresolved and its keys
     /// locked.
     private func fullPeersAccept(_ operation: Operation) -> Bool {
         if case .transaction = operation, cluster.level < ClusterLevel.transactionLimits { return false }
         return operation.freesSpace
     }
 
-    /// Whether the full disks of peers keep a value from reaching a write quorum.
+    /// Whether the full disks of peers prevent a value from reaching a write quorum.
     /// - Parameter accepting: full peers that would store it anyway.
     func lacksSpace(in membership: Membership, apartFrom accepting: Set<NodeID> = []) -> Bool {
         forgetOldNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }
-        // Even with the full disks there may be no quorum: then that is the reason to give.
+        // If there is no quorum even with the full peers, the missing quorum is the reason to report.
         return membership.isWriteQuorum(reachable, policy: policy)
             && !membership.isWriteQuorum(
                 reachable.filter { fullPeers[$0] == nil || accepting.contains($0) }, policy: policy)

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// A node's recent failed requests, as series for its heartbeats. Times are in milliseconds of a monotonic clock.
+/// A node's recent failed requests, grouped into series for its heartbeats. Times are monotonic milliseconds.
 struct FailureLog {
     struct Source: Hashable {
         let isWrite: Bool
@@ -11,14 +11,15 @@ struct FailureLog {
     private struct Series {
         var first: UInt64
         var last: UInt64
-        /// Until when each partition counts as failing.
+        /// The time until which each partition is considered to be failing.
         var partitions: [PartitionID: UInt64] = [:]
     }
 
-    /// A failure stays current until a client that retries after a pause would have had its next one.
+    /// A failure stays current until a client that retries after this pause would have seen its next failure.
     private static let retryPause: UInt64 = 3_000
     private static let defaultTimeout: UInt64 = 5_000
-    /// A client may send each request to another node, so the controller also needs the series that have just ended.
+    /// A client may send each request to a different node, so the controller also needs the series that have just
+    /// ended.
     private static let retention: UInt64 = 20_000
 
     private var series: [Source: Series] = [:]

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// One problem of a node. Programs match on the code, which docs/reference/health.md lists; the message may change.
+/// One problem of a node. Clients match on the code, which docs/reference/health.md lists; the message may change.
 struct HealthReason: Hashable, Sendable {
     let code: String
     let message: String
@@ -62,8 +62,8 @@ extension CoreReport {
 }
 
 extension Heartbeat.Health {
-    /// A full or read-only disk is a limit, not a failure: nothing is lost, other nodes lead, and copying the replicas
-    /// elsewhere could fill disks that are nearly full too. The same holds while another program locks the backend.
+    /// A full or read-only disk is a limit, not a failure: no data is lost, other nodes lead, and re-replicating could
+    /// fill disks that are also nearly full. The same applies while another process locks the backend.
     init(failure: StorageError?, degradation: StorageError?) {
         let isLimit = [nil, .full, .readOnly, .inUse].contains(degradation?.code)
         self.init(

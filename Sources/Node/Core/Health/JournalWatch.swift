@@ -1,4 +1,4 @@
-/// Notices when syncs of the journal stall. To clients a stall of seconds looks like a lost quorum, and nothing else
+/// Detects stalled journal syncs. To clients, a stall of several seconds looks like a lost quorum, and nothing else
 /// shows which node's disk caused it.
 struct JournalWatch {
     enum Finding: Hashable {
@@ -8,8 +8,8 @@ struct JournalWatch {
 
     /// A sync that takes this many milliseconds is a stall, not just a slow sync.
     static let timeout: UInt64 = 1_000
-    /// After a longer gap between two calls the process itself was held up, for instance paused, which says nothing
-    /// about the disk.
+    /// A longer gap between two calls means that the process itself was delayed, for example paused, which is not
+    /// evidence of a disk problem.
     private static let longestGap: UInt64 = 500
 
     private var durable: UInt64 = 0
@@ -21,7 +21,7 @@ struct JournalWatch {
     /// How long the current stall has lasted; 0 when there is none.
     var stalledMilliseconds: UInt64 { isStalled ? lookedAt - since : 0 }
 
-    /// To be called several times a second, with the journal's positions and a monotonic clock in milliseconds.
+    /// Call several times a second, with the journal's positions and the monotonic time in milliseconds.
     mutating func look(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
         defer { lookedAt = now }
         guard durable == self.durable, durable != appended else {

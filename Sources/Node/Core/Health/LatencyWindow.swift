@@ -11,8 +11,8 @@ struct LatencyWindow {
     private var samples: [(step: UInt64, totals: StorageLatency)] = []
     private var summary: LatencyReport?
 
-    /// Starts over when the backend changes, so that its predecessor's times are not attributed to it.
-    /// - Parameter now: milliseconds of a monotonic clock.
+    /// Resets when the backend changes, so that the previous backend's latencies are not attributed to the new one.
+    /// - Parameter now: monotonic milliseconds.
     /// - Returns: `nil` during the first step.
     mutating func report(_ totals: StorageLatency, of backend: BackendLabel, now: UInt64) -> LatencyReport? {
         guard let start, start.backend == backend, now >= start.at else {

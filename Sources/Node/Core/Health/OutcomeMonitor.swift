@@ -2,11 +2,11 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Decides which failed requests are evidence of a fault, and what they were waiting for. It never sees a request
-/// that succeeds, so it adds no work to those. Times are in milliseconds.
+/// Decides which failed requests are evidence of a fault, and what they were waiting for. It never sees successful
+/// requests, so it adds no work to them. Times are in milliseconds.
 ///
-/// A leader judges the operations that it has run, because only it can tell contention from slow replication. The node
-/// that has forwarded an operation judges it if the leader could not.
+/// A leader evaluates the operations that it has run, because only it can distinguish contention from slow replication.
+/// The node that forwarded an operation evaluates it if the leader could not.
 final class OutcomeMonitor {
     private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
 
@@ -14,9 +14,9 @@ final class OutcomeMonitor {
     private static let shortestTimeout: UInt64 = 1_900
     /// The same for a Redis listener, whose default is 1.5 s. A command may have to wait for two commits.
     private static let shortestCommandTimeout: UInt64 = 1_400
-    /// While commits are faster than this, a queue for one key is due to its clients.
+    /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let promptCommit: UInt64 = 1_000
-    /// While they are slower than this, a full queue is not due to the load.
+    /// While commits are slower than this, a full queue is not attributed to load.
     private static let stalledCommit: UInt64 = 5_000
 
     private let context: CoreContext
@@ -36,7 +36,8 @@ final class OutcomeMonitor {
 
     func report() -> [FailedRequests] { log.report(now: context.now) }
 
-    /// Call before ending overdue operations, with all pending ones of their partitions, and afterwards with none.
+    /// Call before ending overdue operations, with all pending operations of their partitions. Call again afterwards
+    /// with an empty sequence.
     func note(competing operations: some Sequence<PendingOperation>) {
         writers = [:]
         for pending in operations where pending.operation.isWrite {
@@ -44,8 +45,8 @@ final class OutcomeMonitor {
         }
     }
 
-    /// Takes an operation that was rejected, or whose outcome is unknown.
-    /// - Parameter responder: the node that the outcome came from; `nil` if this one stopped waiting.
+    /// Records an operation that was rejected, or whose outcome is unknown.
+    /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
     func note(failed pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
         // These are expiries, and the barriers of listings and backups, which are retried.
         if case .listing = pending.origin { return }
@@ -54,21 +55,22 @@ final class OutcomeMonitor {
         record(blame, isWrite: pending.operation.isWrite, in: pending.partition, begunAt: pending.begunAt)
     }
 
-    /// Takes a partition that a listing has left out after all its attempts.
+    /// Records a partition that a listing has omitted after all its attempts failed.
     func note(unlisted partition: PartitionID, leader: NodeID?, begunAt: UInt64) {
         let blame: Blame =
             leader.map { $0 == cluster.me ? awaited(in: partition) : (.link, [$0]) } ?? missingLeader(of: partition)
         record(blame, isWrite: false, in: partition, begunAt: min(begunAt, context.now))
     }
 
-    /// Takes a command that a Redis listener has stopped waiting for.
+    /// Records a command that a Redis listener has stopped waiting for.
     func note(unanswered partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
         guard duration >= Self.shortestCommandTimeout else { return }
         let blame: Blame = leader.map { (.application, [$0]) } ?? missingLeader(of: partition)
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
     }
 
-    /// Call regularly for a partition with an application. Its operations outlast the commands, and seldom fail.
+    /// Call regularly for a partition with an application. The application's operations outlast its clients' commands,
+    /// and seldom fail.
     func checkCommits(in partition: PartitionID) {
         guard commitDelay(in: partition) >= Self.shortestCommandTimeout / 2 else { return }
         record(
@@ -114,7 +116,8 @@ final class OutcomeMonitor {
             return (.storage, [cluster.me])
         case .forwarded(let node):
             guard isRemote, !peers.silent.contains(node) else { return (.link, [node]) }
-            // After a search for the leader, the rest of the timeout may have been too short for it to count.
+            // After a search for the leader, the remaining timeout may have been too short for the leader to count the
+            // failure.
             return pending.waitingSince != nil || pending.lastRefusal != .timeout ? missingLeader(of: partition) : nil
         case .atMachine:
             return isContended(pending) ? nil : awaited(in: partition)
@@ -137,7 +140,7 @@ final class OutcomeMonitor {
         return nodes.isEmpty ? missingLeader(of: partition) : (.replica, nodes)
     }
 
-    /// Names the replicas without a link, or all if that singles out none.
+    /// Blames the replicas without a link, or all replicas if every one has a link.
     private func missingLeader(of partition: PartitionID) -> Blame {
         let members: [NodeID] = cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let unlinked: [NodeID] = members.filter { $0 != cluster.me && !peers.connected.contains($0) }

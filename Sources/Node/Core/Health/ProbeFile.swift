@@ -5,7 +5,8 @@ import Synchronization
 /// Writes and syncs one block as the journal does, because a throttled volume can delay data but not metadata.
 final class ProbeFile: Sendable {
     private static let block = [UInt8](repeating: 0xA5, count: 4_096)
-    /// `O_TMPFILE`, which Swift does not import. A file without a name is in no tool's way, and survives no crash.
+    /// `O_TMPFILE`, which Swift does not import. An unnamed file does not interfere with other tools, and a crash does
+    /// not leave it behind.
     private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
 
     private let directory: String
@@ -24,7 +25,7 @@ final class ProbeFile: Sendable {
         }
     }
 
-    /// For a disk that is full, and a file system without unnamed files.
+    /// The fallback for a full disk, and for a file system without unnamed files.
     private func syncDirectory() -> Int32 {
         let file: Int32 = open(directory, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return errno }

@@ -2,7 +2,8 @@ import KVProtocols
 import KVReplication
 
 extension Operation {
-    /// About the space that its values take in the journal. Those of a transaction are also in its transaction record.
+    /// The approximate space that the operation's values take in the journal. A transaction's values are also stored in
+    /// its transaction record.
     var storedBytes: Int {
         switch self {
         case .put(_, let value, _, _): value.count

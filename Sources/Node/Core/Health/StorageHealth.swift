@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Storage failures that produce no error, stalls and corruption, and their effect on the node's readiness.
+/// Storage failures that produce no error (stalls and corruption), and their effect on the node's readiness.
 struct StorageHealth: Sendable {
     /// A busy disk can take seconds for a sync. After this many milliseconds, it is reported as hung.
     static let stallMilliseconds: UInt64 = 5_000

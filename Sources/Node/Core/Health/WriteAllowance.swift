@@ -2,10 +2,10 @@ import KVProtocols
 import KVReplication
 
 /// Lets each partition write a little more while the write buffer is at its limit. A client that fills the buffer uses
-/// up the allowance of its own partitions only, so writes to the others continue. Small writes get a quarter more, so
-/// they also continue in a partition that they share with large ones.
+/// up only the allowance of its own partitions, so writes to other partitions continue. Small writes get a quarter
+/// more, so they also continue in a partition that they share with large writes.
 struct WriteAllowance {
-    /// About the memory of a record besides its value, with a long key.
+    /// The approximate memory use of a record with a long key, excluding its value.
     private static let recordBytes: Int = 512
     private static let smallWriteBytes: Int = 4 << 10
 

@@ -7,24 +7,26 @@ import KVTransport
 enum CoreCommand: Sendable {
     /// A client's operation; `completion` is called once, on the core's thread, and must not block.
     case operation(PartitionID, Operation, deadline: UInt64, completion: @Sendable (Answer) -> Void)
-    /// A question to another node, or to this one; answered with `nil` when there is no answer in time.
+    /// A request to another node, or to this one. `completion` receives `nil` if no reply arrives in time.
     case ask(NodeID, PeerRequest, deadline: UInt64, completion: @Sendable (PeerReply?) -> Void)
     case read(PartitionID, Key, completion: @Sendable (Result<Record?, StorageError>) -> Void)
     case listLocally(ListRequest, completion: @Sendable (ListReply) -> Void)
     case peer(PeerEvent)
     case storage(StorageEvent)
-    /// Called once everything staged before is durable; with `false` when it never will be.
+    /// `completion` is called once everything staged so far is durable, or with `false` if it never will be.
     case whenDurable(completion: @Sendable (Bool) -> Void)
-    /// The node is told to stop: nobody waits for durability any more, now or later.
+    /// The node is shutting down: cancels all current and future waits for durability.
     case stopWaiting
-    /// This node was asked for partitions that it does not lead, or gave no answer.
+    /// The given node did not respond, or does not lead these partitions although it was sent requests for them.
     case distrust(NodeID, [PartitionID])
     case report(completion: @Sendable (CoreReport) -> Void)
     /// A rare request that needs no command of its own; receives `nil` when the core has stopped.
     case perform(@Sendable (NodeCore?) -> Void)
-    /// The node was told to stop: it hands over its leads. Called when others lead, or after some seconds.
+    /// Starts a graceful shutdown by transferring leadership. `completion` is called when other nodes lead, or after a
+    /// timeout of a few seconds.
     case leave(completion: @Sendable () -> Void)
-    /// The node accepts nothing more. Called when its operations have ended and its peers have been told.
+    /// Rejects all further operations. `completion` is called when the current ones have ended and the peers have been
+    /// notified.
     case finish(completion: @Sendable () -> Void)
     case stop(completion: @Sendable (StorageError?) -> Void)
 }
@@ -41,7 +43,7 @@ struct CoreReport: Sendable {
     var isRolledBack = false
     var statistics: StorageStatistics?
     var overlayBytes: Int
-    /// The number of damaged records that wait for an intact copy; below, the number of those replaced.
+    /// The number of corrupt records that await repair. `replacedDamaged` counts the repaired ones.
     var damaged: Int
     var replacedDamaged: UInt64
     var lastScrub: ScrubPass?
@@ -51,7 +53,7 @@ struct CoreReport: Sendable {
     /// The leader of each partition as far as this node knows.
     var leaders: [NodeID?]
     var connected: [NodeID]
-    /// The node was told to stop and hands over its leads.
+    /// Whether the node is shutting down and transferring its leaderships.
     var isLeaving: Bool
     var operations: Int
     var counters: CoreCounters
@@ -81,9 +83,9 @@ struct CoreCounters: Sendable {
     var machineMessages: UInt64 = 0
     var droppedWhileFull: UInt64 = 0
     var misplacedMessages: UInt64 = 0
-    /// Records that the scrub or a listing found damaged, without a newer one being known.
+    /// Corrupt records that the scrub or a listing found, and for which no newer record was known.
     var scrubDamaged: UInt64 = 0
-    /// Partitions in which the scrub found records missing, or purged ones back.
+    /// Partitions in which the scrub found that records were missing, or that purged records had reappeared.
     var scrubInconsistent: UInt64 = 0
     var turns: UInt64 = 0
     var prefetchedReads: UInt64 = 0

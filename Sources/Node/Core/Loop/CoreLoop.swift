@@ -5,17 +5,17 @@ import KVTransport
 import Logging
 import NIOCore
 
-/// The core on its event loop, with its mailbox. The rest of the node may call it from any thread.
+/// Runs the core on its event loop, and owns its mailbox. The rest of the node may call it from any thread.
 ///
-/// The core shares the loop of the peer links: whatever one turn of the loop reads from all sockets is handled in one
-/// turn of the core, and the messages that result leave in the same turn of the loop. A message costs no change of
-/// thread, and messages that arrive together are answered and synced as one batch, without an added delay.
+/// The core shares the event loop of the peer links. Everything that one iteration of the loop reads from all sockets
+/// is handled in one turn of the core, and the resulting messages are sent in the same iteration. A message therefore
+/// costs no thread switch, and messages that arrive together are handled and synced as one batch, without added delay.
 ///
-/// `@unchecked Sendable`: its variables are touched only on `loop`'s thread.
+/// `@unchecked Sendable`: its variables are accessed only on `loop`'s thread.
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private static let workBetweenPauses: TimeAmount = .milliseconds(20)
     private static let pauseLength: TimeAmount = .microseconds(100)
-    /// A task that starts within this time had no other work before it.
+    /// If a task starts within this time, no other work was queued before it.
     private static let idleDelay: TimeAmount = .microseconds(10)
     private static let idleAttempts: Int = 64
 
@@ -28,7 +28,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private var workSincePause: TimeAmount = .zero
     private var isPaused: Bool = false
 
-    /// Carries `make` to the loop, which alone touches it afterwards: hence `@unchecked Sendable`.
+    /// Carries `make` to the loop. `@unchecked Sendable`: only the loop accesses it afterwards.
     private final class Handover: @unchecked Sendable {
         let make: () -> NodeCore
 
@@ -40,8 +40,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.mailbox = mailbox
     }
 
-    /// Calls `make` on the loop, which owns everything that `make` captures from here on. Commands that were put in
-    /// before wait for the core.
+    /// Calls `make` on the loop, which from then on owns everything that `make` captures. Commands that were queued
+    /// earlier wait until the core exists.
     func start(_ make: @escaping () -> NodeCore) {
         let handover = Handover(make)
         loop.execute { [self] in
@@ -70,14 +70,15 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.core = nil
     }
 
-    /// SwiftNIO reads its sockets only when it has no task left. Watchers and other threads can post a command
-    /// during every turn, which would keep the peers' heartbeats out for as long as they are busy.
+    /// SwiftNIO reads its sockets only when its task queue is empty. Watchers and other threads can post a command
+    /// during every turn, which without a pause would starve the peers' heartbeats for as long as they are busy.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
         resumeWhenIdle(attempts: Self.idleAttempts)
     }
 
-    /// The timer starts after the queued tasks and those that they queue, which could otherwise outlast it.
+    /// Starts the timer only after the queued tasks, and the tasks that they queue, have run. They could otherwise
+    /// outlast the pause.
     private func resumeWhenIdle(attempts: Int) {
         let queuedAt: NIODeadline = loop.now
         loop.execute { [self] in
@@ -107,7 +108,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         turn()
     }
 
-    // MARK: - Questions
+    // MARK: - Requests
 
     /// Runs one operation. `completion` is called once, on the loop or before this returns.
     func submit(
@@ -152,15 +153,15 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         if !put(.perform(body)) { body(nil) }
     }
 
-    /// Runs `body` within a turn of the core. `nil` when the core has stopped.
+    /// Runs `body` within a turn of the core. Returns `nil` if the core has stopped.
     func perform<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
         await withCheckedContinuation { continuation in
             run { continuation.resume(returning: $0.map(body)) }
         }
     }
 
-    /// Waits until everything staged before is durable, which can take hours while the disk is full.
-    /// - Returns: `false` when it never will be, or when the task is cancelled because the node stops.
+    /// Waits until everything staged so far is durable, which can take hours while the disk is full.
+    /// - Returns: `false` if it never will be, or if the task is cancelled because the node is stopping.
     func durable() async -> Bool {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -172,23 +173,23 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    /// Returns when others lead what this node led, or nobody can; after some seconds at the latest. The node keeps
-    /// serving.
+    /// Transfers leadership. Returns when other nodes lead this node's partitions or no node can, or after a timeout of
+    /// a few seconds. The node keeps serving.
     func leave() async {
         await withCheckedContinuation { continuation in
             if !put(.leave { continuation.resume() }) { continuation.resume() }
         }
     }
 
-    /// Returns when no operation is in progress any more, after a second at the latest. No new one begins afterwards.
+    /// Rejects new operations, and returns when none is in progress, or after a second at the latest.
     func finish() async {
         await withCheckedContinuation { continuation in
             if !put(.finish { continuation.resume() }) { continuation.resume() }
         }
     }
 
-    /// Ends every operation and stops the storage cleanly, which blocks the loop until the backend has everything. The
-    /// peer links should be shut down before.
+    /// Ends every operation and stops the storage cleanly, which blocks the loop until all writes are flushed to the
+    /// backend. Shut down the peer links first.
     func stop() async -> StorageError? {
         await withCheckedContinuation { (continuation: CheckedContinuation<StorageError?, Never>) in
             let taken = put(.stop { continuation.resume(returning: $0) })

@@ -14,23 +14,23 @@ struct DurabilityGate {
     /// With a full disk the journal may stall for hours. A message takes about 200 bytes.
     static let maximumHeld = 65_536
 
-    /// Unlike a `CircularBuffer`, an array lets `release` look at an element and move it out without copying it.
+    /// Unlike a `CircularBuffer`, an array lets `release` inspect an element and move it out without copying it.
     private var held: [Held] = []
-    /// How many at the front of `held` have left. They are removed when no more can.
+    /// How many elements at the front of `held` have been released. They are removed once no more can be released.
     private var released: Int = 0
     private var waiters = CircularBuffer<(position: UInt64, completion: @Sendable (Bool) -> Void)>()
     private var isWaitingCancelled = false
     /// The number of messages dropped at the limit.
     private(set) var dropped: UInt64 = 0
 
-    /// - Parameter isDroppable: peers repeat unanswered requests. A node's messages to itself are never repeated, and
-    ///   are bounded by its proposals.
+    /// - Parameter isDroppable: whether the message may be dropped at the limit. Peers resend requests that get no
+    ///   response. A node's messages to itself are never resent, and their number is bounded by its proposals.
     mutating func hold(_ message: consuming Held, isDroppable: Bool) {
         guard held.count - released < Self.maximumHeld || !isDroppable else { return dropped += 1 }
         held.append(message)
     }
 
-    /// The oldest message, if it may leave.
+    /// Returns the oldest message if its position is durable.
     mutating func release(upTo durable: UInt64) -> Held? {
         guard released < held.count, held[released].position <= durable else {
             if released > 0 { held.removeFirst(exchange(&released, with: 0)) }

@@ -3,13 +3,13 @@ import KVSystem
 import KVTransport
 import Synchronization
 
-/// The core's command queue: any thread adds commands, and the core takes all of them at once.
+/// The core's command queue: any thread adds commands, and the core takes them all as one batch.
 final class Mailbox: Sendable {
     private struct State {
         var commands: [CoreCommand] = []
-        /// Empty.
+        /// An empty array, kept to reuse its capacity.
         var spare: [CoreCommand] = []
-        /// A caller was told to wake the core, which has not taken the commands yet.
+        /// Whether a caller was instructed to wake the core, and the core has not yet taken the commands.
         var isAwake = false
         var isClosed = false
     }
@@ -21,8 +21,8 @@ final class Mailbox: Sendable {
     private let state = Mutex(State())
 
     /// Adds a command.
-    /// - Returns: `isTaken` is `false` when the core has stopped, or is so far behind that a peer's messages were
-    ///   dropped. When `wakes` is `true` the caller must have `take` called.
+    /// - Returns: `isTaken` is `false` if the core has stopped, or is so far behind that a peer's messages were
+    ///   dropped. If `wakes` is `true`, the caller must arrange for `take` to be called.
     func put(_ command: CoreCommand) -> (isTaken: Bool, wakes: Bool) {
         state.locked { state in
             guard !state.isClosed else { return (false, false) }
@@ -33,7 +33,7 @@ final class Mailbox: Sendable {
         }
     }
 
-    /// Passes all waiting commands, perhaps none, to `body`. Their array is used again afterwards.
+    /// Passes all queued commands, possibly none, to `body`. The array is reused afterwards.
     func take(_ body: ([CoreCommand]) -> Void) {
         var commands: [CoreCommand] = state.locked { state in
             state.isAwake = false
@@ -45,7 +45,7 @@ final class Mailbox: Sendable {
         state.locked { swap(&$0.spare, &commands) }
     }
 
-    /// Refuses all further commands and returns those that were left.
+    /// Rejects all further commands, and returns those that were still queued.
     func close() -> [CoreCommand] {
         state.locked { state in
             state.isClosed = true

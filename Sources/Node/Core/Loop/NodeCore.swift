@@ -7,8 +7,8 @@ import Logging
 /// The single-threaded core of a node. It passes each command to the parts that own the affected state, and orders
 /// their work into turns. Time, links and storage are injected, so the cluster simulation runs this same code.
 ///
-/// One turn takes all waiting commands, steps the machines, releases the messages whose records became durable, passes
-/// everything staged to the journal as one batch, and each peer's messages to its link as one batch.
+/// One turn takes all queued commands, steps the machines, and releases the messages whose records have become durable.
+/// It then passes everything staged to the journal as one batch, and each peer's messages to its link as one batch.
 final class NodeCore {
     private static let machineTickMilliseconds: UInt64 = 50
     private static let busyTurnMilliseconds: UInt64 = 10
@@ -127,8 +127,8 @@ final class NodeCore {
         }
     }
 
-    /// When a turn is due even without a command. Retries, flushes and audits need short timers, but an idle node
-    /// wakes up only to tick its machines.
+    /// The time until a turn is due even without a command. Retries, flushes and audits need short timers, but an idle
+    /// node wakes up only to tick its machines.
     var millisecondsUntilNextTurn: UInt64 {
         if requests.isGatheringChanges { return 1 }
         guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
@@ -325,8 +325,8 @@ final class NodeCore {
         disk.monitor.noteRecovery()
     }
 
-    /// Takes the identity that the controller assigned. Records and promises under another identity are wiped, as no
-    /// quorum depends on them any longer.
+    /// Adopts the identity that the controller assigned. Records and promises under a different identity are wiped,
+    /// because no quorum depends on them now.
     func adopt(_ given: NodeIdentity) {
         guard given != cluster.identity else { return }
         let isAnother = given.node != cluster.me || given.cluster != cluster.identity.cluster

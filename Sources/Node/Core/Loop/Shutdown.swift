@@ -7,9 +7,10 @@ import Logging
 /// Times are in milliseconds.
 final class Shutdown {
     private static let transferTimeout: UInt64 = 8_000
-    /// Clients don't miss this node when their last operation here is this long ago.
+    /// If the last client operation on this node was this long ago, no client is assumed to depend on it.
     private static let idleAfter: UInt64 = 1_000
-    /// How long operations may still look for a leader after the transfer, and how long the last ones may take.
+    /// How long operations may keep looking for a leader after the transfer, and how long the final operations may
+    /// take.
     private static let lastTimeout: UInt64 = 1_000
     private static let checkInterval: UInt64 = 20
 

@@ -36,7 +36,7 @@ package final class SteppedNode {
 
     package func leads(_ partition: PartitionID) -> Bool { core.replicas[partition]?.machine.isSynced == true }
 
-    /// Takes a turn of the core, and then writes the journal and any flush that is due.
+    /// Runs one turn of the core, then writes the journal and runs any flush that is due.
     package func step() {
         mailbox.take(core.turn)
         core.context.storage.runWorkers()

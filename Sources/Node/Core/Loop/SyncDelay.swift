@@ -1,7 +1,7 @@
 import KVReplication
 
-/// Lets the writes of a chosen transaction share the journal's next sync, instead of causing one of their own. They
-/// are already durable in the transaction record. This affects only timing: `DurabilityGate` still holds their votes.
+/// Lets the writes of a committed transaction share the journal's next sync, instead of triggering their own. They are
+/// already durable in the transaction record. This affects only timing: `DurabilityGate` still holds their votes.
 struct SyncDelay {
     /// In milliseconds. The first turn after this time starts the sync.
     private static let longest: UInt64 = 4
@@ -11,7 +11,7 @@ struct SyncDelay {
     /// Set while every entry after `committed` and up to `position` may wait.
     private var delay: (position: UInt64, until: UInt64)?
 
-    /// Takes a step that has messages to send once the journal is durable up to `position`.
+    /// Records a step that has messages to send once the journal is durable up to `position`.
     mutating func note(_ output: borrowing Output, stagedAfter before: UInt64, upTo position: UInt64, now: UInt64) {
         guard output.mayWait, before == delay?.position ?? committed,
             output.afterPersist.allSatisfy({ if case .applied = $0.message { true } else { false } })

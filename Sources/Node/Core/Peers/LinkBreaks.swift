@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Finds the links that keep breaking. One that passes greetings and pings, but not data, is never missing for long.
+/// Detects links that keep breaking. A link that passes handshakes and pings, but not data, is never down for long.
 /// Times are in milliseconds.
 struct LinkBreaks {
     private static let limit: Int = 3
-    /// A link that has not broken for this long starts with a clean record.
+    /// A link's count of breaks is reset after this long without a break.
     private static let calm: UInt64 = 6_000
 
     private var breaks: [NodeID: (count: Int, at: UInt64)] = [:]

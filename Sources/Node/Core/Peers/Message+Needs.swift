@@ -23,7 +23,8 @@ extension Message {
         }
     }
 
-    /// The keys that the recipient looks up, and whether it needs their values. An omission only blocks the event loop.
+    /// The keys that the recipient looks up, and whether it needs their values. Omitting a key is safe, but its lookup
+    /// then blocks the event loop.
     var lookups: (keys: [Key], values: Bool) {
         switch self {
         case .accept(let key, _), .copy(let key, _): ([key], false)
@@ -45,7 +46,7 @@ extension Message {
         }
     }
 
-    /// Whether clients wait for the message, and it loses nothing by overtaking earlier ones.
+    /// Whether clients are waiting for the message, and it can overtake earlier messages without harm.
     var isAcknowledgement: Bool {
         switch self {
         case .accepted, .applied, .confirmed, .verified: true

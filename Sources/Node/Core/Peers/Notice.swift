@@ -1,19 +1,19 @@
 import KVReplication
 import KVTransport
 
-/// What a node tells its peers about itself. Each notice is sent as the answer to a question that nobody asked:
-/// programs of every level can decode it, and those that don't know its meaning drop it.
+/// A node's announcement of its own state to its peers. Each notice is sent as an unsolicited reply, so that releases
+/// of every cluster level can decode it, and those that do not know its meaning drop it.
 enum Notice {
-    /// The node was told to stop: others should take over its leads.
+    /// The node is shutting down: other replicas should take over its leaderships.
     case leaving
-    /// The node accepts no operations any more.
+    /// The node no longer accepts operations.
     case finished
-    /// The node has no room for values: see `DiskState`.
+    /// The node has no disk space for values: see `DiskState`.
     case full
     /// Follows `full` if the node still has space for removals: see `SpacePolicy`.
     case takesRemovals
 
-    /// Real questions are numbered from 1.
+    /// The IDs of real requests start at 1.
     static let id: UInt64 = 0
 
     var message: PeerMessage {

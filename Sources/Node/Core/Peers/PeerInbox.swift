@@ -3,10 +3,10 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Admits replication messages to the machines. With a slow backend they first wait for their lookups.
+/// Admits replication messages to the machines. With a slow backend, they first wait for their lookups.
 ///
-/// The protocol is safe in any order, but a partition's messages keep theirs: a follower can only confirm a leader's
-/// versions if it has stored exactly the writes that were sent before the claim.
+/// The protocol is safe with messages in any order, but each partition's messages are kept in order: a follower can
+/// confirm a leader's versions only if it has stored exactly the writes that were sent before the claim.
 final class PeerInbox {
     private struct Deferred {
         let partition: PartitionID
@@ -16,7 +16,7 @@ final class PeerInbox {
         let bytes: Int
     }
 
-    /// Further messages are dropped, and their senders resend them.
+    /// Messages beyond this limit are dropped, and their senders resend them.
     static let maximumDeferredBytes = 64 << 20
 
     private let context: CoreContext
@@ -76,7 +76,8 @@ final class PeerInbox {
         }
     }
 
-    /// Drops the deferred messages of a peer, or of all. A late message would make a dead leader look alive.
+    /// Drops the deferred messages of one peer, or of all if `node` is `nil`. A late message would make a dead leader
+    /// look alive.
     func discard(from node: NodeID?) {
         deferred.removeAll { item in
             guard node == nil || item.node == node else { return false }
@@ -92,7 +93,7 @@ final class PeerInbox {
             let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
             context.prefetcher.isSlow || !disk.hasRoom(for: writes)
         {
-            // Separately, each write gets its own prefetch, and deletes fit on a full disk.
+            // Handled separately, each write gets its own prefetch, and deletes fit on a full disk.
             for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }
             return
         }

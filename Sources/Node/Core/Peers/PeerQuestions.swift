@@ -1,7 +1,7 @@
 import KVProtocols
 import KVTransport
 
-/// Questions to other nodes that are still unanswered.
+/// Requests to other nodes that are awaiting a reply.
 struct PeerQuestions {
     private struct Question {
         let node: NodeID
@@ -13,14 +13,14 @@ struct PeerQuestions {
 
     var count: Int { open.count }
 
-    /// - Parameter completion: is called once; with `nil` when there is no answer.
+    /// - Parameter completion: called once; with `nil` if there is no reply.
     mutating func add(
         _ id: UInt64, to node: NodeID, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         open[id] = Question(node: node, deadline: deadline, completion: completion)
     }
 
-    /// Returns `false` when the reply belongs to none of these questions.
+    /// Returns `false` if the reply belongs to none of these requests.
     mutating func take(_ reply: PeerReply, to id: UInt64) -> Bool {
         guard !open.isEmpty, let question = open.removeValue(forKey: id) else { return false }
         question.completion(reply)
@@ -29,7 +29,7 @@ struct PeerQuestions {
 
     mutating func expire(now: UInt64) { giveUp { now >= $0.deadline } }
 
-    /// The link to a peer broke.
+    /// Abandons the requests to a peer whose link broke.
     mutating func lose(_ node: NodeID) { giveUp { $0.node == node } }
 
     mutating func end() { giveUp { _ in true } }

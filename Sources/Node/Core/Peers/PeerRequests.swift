@@ -24,7 +24,7 @@ final class PeerRequests {
         (self.operations, self.reads, self.backups, self.calls) = (operations, reads, backups, calls)
     }
 
-    // MARK: Asking
+    // MARK: Sending requests
 
     /// Sends a request to a peer or to this node. `completion` receives `nil` if there is no response in time.
     func ask(
@@ -86,8 +86,8 @@ final class PeerRequests {
         case .detour(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .detour(node, id: id))
         case .replica(let partition, let key):
-            // The response follows everything that this turn has sent already: a stopping peer takes it as proof that
-            // nothing more comes.
+            // The response follows everything that this turn has already sent, because a stopping peer takes it as
+            // proof that no more messages will arrive.
             readReplica(partition, key) { [peers] reply in
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVTransport
 
-/// Which peers are connected or stopping, and the messages that leave for them at the end of the turn.
+/// Tracks which peers are connected or stopping, and queues the messages that are sent to them at the end of the turn.
 final class Peers {
     private struct Batch {
         let node: NodeID
@@ -23,13 +23,13 @@ final class Peers {
     private var lostAt: [NodeID: UInt64] = [:]
     private(set) var breaks = LinkBreaks()
     private var backoff = LeadershipBackoff()
-    /// One entry for each peer that was sent to since it last disconnected. Peers are few, so a linear search is faster
-    /// than hashing.
+    /// One entry for each peer that has been sent a message since it last disconnected. There are few peers, so a
+    /// linear search is faster than hashing.
     private var outbox: [Batch] = []
     private var lastID: UInt64
 
-    /// - Parameter boot: makes request IDs differ from those of earlier processes. A leader may still respond to one of
-    ///   those, and its response would be taken for that of another request.
+    /// - Parameter boot: makes request IDs differ from those of earlier processes. A leader may still respond to an
+    ///   earlier process's request, and that response would be mistaken for the response to a new one.
     init(links: any PeerLinks, boot: UInt64) {
         self.links = links
         lastID = (boot % (1 << 23)) << 40
@@ -95,7 +95,7 @@ final class Peers {
     func flush() {
         for index in outbox.indices where !outbox[index].messages.isEmpty {
             links.send(outbox[index].messages, to: outbox[index].node)
-            // Usually they have been written by now, so that their memory is free for the next ones.
+            // The link has usually written the messages by now, so the array's memory can be reused.
             outbox[index].messages.removeAll(keepingCapacity: outbox[index].messages.capacity <= Self.keptCapacity)
         }
     }

@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Divides the core's time between requests and the scans by which replicas verify themselves. It goes by the time that
-/// scans take, so that a slow backend is scanned slowly.
+/// Divides the core's time between requests and the scans by which replicas verify themselves. It budgets by the time
+/// that scans take, so a slow backend is scanned slowly.
 struct AuditScheduler {
     /// Ends a slice in which scans fail without taking time.
     private static let maximumPages = 256
@@ -13,7 +13,7 @@ struct AuditScheduler {
     private var background: [PartitionID] = []
     private var urgentAt: UInt64 = 0
     private var backgroundAt: UInt64 = 0
-    /// Rotates among partitions, so that one that can't be read doesn't hold up the others.
+    /// Rotates among partitions, so that an unreadable partition does not block the rest.
     private var turn = 0
     /// A slice whose page is being prefetched. The wait is charged like a scan, because it occupies the disk.
     private var suspended: (began: UInt64, fetches: [Fetch])?

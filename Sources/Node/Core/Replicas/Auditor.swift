@@ -10,7 +10,7 @@ final class Auditor {
     private var scheduler: AuditScheduler
     /// Corrupt replicas that have not been rebuilt from peers.
     private(set) var quarantined: Set<PartitionID> = []
-    /// How often a replica was quarantined since the process started.
+    /// How many times a replica has been quarantined since the process started.
     private(set) var quarantines: UInt64 = 0
     private(set) var damagedRecords: UInt64 = 0
     private(set) var lastScrub: ScrubPass?
@@ -20,9 +20,10 @@ final class Auditor {
         (self.context, self.replicas, scheduler) = (context, replicas, AuditScheduler(clock: context.clock))
     }
 
-    /// A record in the backend failed verification. If this node would still serve it, its version is unknown from now
-    /// on. The leader notices that when it compares digests; a leader itself queries its followers immediately.
-    /// - Parameter isCurrent: the error occurred in this turn, so the record can't have been replaced since.
+    /// Handles a record in the backend that failed verification. If this node would still serve the record, its version
+    /// is treated as unknown from now on. A follower's leader notices that when it compares digests. If this node is
+    /// the leader, it queries its followers immediately.
+    /// - Parameter isCurrent: the error occurred in this turn, so the record cannot have been replaced since.
     func foundDamaged(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
         guard let replica = replicas[partition], replica.machine.isMember, isCurrent || isDamagedNow(partition, key)
         else { return }
@@ -53,7 +54,7 @@ final class Auditor {
         }
     }
 
-    /// Repeats the scrub's scan and lookup here, where no purge can come between them.
+    /// Repeats the scrub's scan and lookup on the core, where no purge can run between them.
     func foundUnreachable(_ key: Key, by request: ScanRequest) {
         let (partition, storage) = (request.partition, context.storage)
         guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {
@@ -81,7 +82,7 @@ final class Auditor {
 
     // MARK: Audits
 
-    /// Has the replica compare its records with its digest, which it can do during writes.
+    /// Makes the replica compare its records with its digest, which it can do while writes continue.
     func audit(_ partition: PartitionID, isUrgent: Bool) {
         guard let replica = replicas[partition], replica.machine.isMember else { return }
         let restarts = isUrgent && !replica.machine.isQuarantined && replica.machine.auditWork != .urgent

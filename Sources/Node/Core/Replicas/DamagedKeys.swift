@@ -1,19 +1,19 @@
 import KVProtocols
 
-/// The keys of one partition whose records in the backend fail verification, from when the scrub or a listing found
+/// The keys of one partition whose records in the backend fail verification, from when the scrub or a listing finds
 /// them until the records are replaced. Confined to the core's thread.
 ///
-/// Until then their versions count as unknown, even where the header is readable: the partition's digest therefore
-/// differs from that of the other members, walks show the keys as damaged, and the leader sends its records.
+/// Until then their versions are treated as unknown, even if the header is readable. The partition's digest therefore
+/// differs from those of the other replicas, walks report the keys as corrupt, and the leader sends its records.
 struct DamagedKeys {
-    /// Further damaged keys are left to the next pass of the scrub.
+    /// Further corrupt keys are left to the next scrub pass.
     static let limit = 4_096
 
     private(set) var keys: Set<Key> = []
-    /// The keys that were in `keys` before, up to the same limit.
+    /// The keys that have been removed from `keys`, up to the same limit.
     private(set) var replaced: Set<Key> = []
 
-    /// Returns `false` when the key is present already, or the limit is reached.
+    /// Returns `false` if the key is already present, or the limit is reached.
     mutating func insert(_ key: Key) -> Bool {
         keys.count < DamagedKeys.limit && keys.insert(key).inserted
     }

@@ -1,15 +1,15 @@
 import KVProtocols
 
-/// The keys of this node's replicas that expire next, so that they are deleted and watchers notified on time. Followers
-/// track them too, because the leader can change. The storage's search finds the keys that do not fit, and those that
-/// were written before a restart. Times are in milliseconds since 1970.
+/// The keys of this node's replicas that expire next, so that they are deleted and watchers are notified on time.
+/// Followers track them too, because the leader can change. The storage's expiry search finds the keys that do not fit
+/// here, and those that were written before a restart. Times are in milliseconds since 1970.
 final class ExpiryQueue {
-    /// Keys that expire within the same span of this length share a slot.
+    /// Keys that expire within the same interval of this length share a slot.
     private static let grain: UInt64 = 100
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
-    /// A key that is held survives its turn here, and is returned again a second later.
+    /// A key with a hold is not expired when it is due, and is returned again a second later.
     var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
@@ -23,7 +23,7 @@ final class ExpiryQueue {
 
     init(capacity: Int = 131_072) { self.capacity = capacity }
 
-    /// Takes note of a record that replaces the key's previous one.
+    /// Updates the queue for a record that replaces the key's previous one.
     func stored(_ key: Key, _ record: Record) {
         if !entries.isEmpty { remove(key) }
         guard record.expiresAt != 0, !record.isTombstone else { return }

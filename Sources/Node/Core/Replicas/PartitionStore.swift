@@ -2,24 +2,24 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// One partition of the node's storage, as its machine sees it.
+/// One partition of the node's storage, as seen by its state machine.
 struct PartitionStore: ReplicaStore {
-    /// Scans that requests wait for share the queue with deferrable ones.
+    /// Limits deferrable scans, because they share the queue with scans that requests are waiting for.
     private static let maximumDeferrableScans = 256
 
     let partition: PartitionID
     let storage: NodeStorage
     private let budget: ScanBudget
     private let expiries: ExpiryQueue
-    /// The journal position of the state that was saved last.
+    /// The journal position of the most recently saved state.
     private var savedAt: UInt64 = 0
-    /// Damaged records that the scrub or a listing found and that have not been replaced yet.
+    /// Corrupt records that the scrub or a listing found and that have not been replaced yet.
     var damaged = DamagedKeys()
-    /// The number of damaged records that were replaced since the start.
+    /// The number of corrupt records that have been replaced since startup.
     private(set) var replacedDamaged: UInt64 = 0
-    /// The progress of walks, for people.
+    /// The progress of walks, for display only.
     let walkCount = WalkCount()
-    /// When an unavailable backend is logged again, in the storage's milliseconds.
+    /// When an unavailable backend may be logged again, in milliseconds of the storage's clock.
     private var nextReport: UInt64 = 0
     private(set) var quarantine: Version?
     /// The last failure of a call that can't throw, until the core has logged it.
@@ -41,7 +41,7 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    /// A name in the node's metadata, which older versions ignore. The value is a version in its text form.
+    /// The name of an entry in the node's metadata, which older releases ignore. Its value is a version in text form.
     static func quarantineName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
     private var quarantineName: String { Self.quarantineName(of: partition) }
 
@@ -67,7 +67,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     func version(of key: Key) -> Found<Version> {
-        // The damage may be in the record's header.
+        // The corruption may be in the record's header.
         if damaged.contains(key) { return .damaged }
         do {
             return try storage.version(partition, key).map { .found($0) } ?? .absent
@@ -202,7 +202,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
-        // Where each page costs as much as the whole partition, fewer pages are cheaper.
+        // If each page costs as much as scanning the whole partition, fewer pages are cheaper.
         let limit = storage.scansInOrder ? limit : max(limit, BackendLoad.scanRecords)
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now
@@ -212,7 +212,7 @@ struct PartitionStore: ReplicaStore {
             guard let ready = try storage.scanStepIfReady(request) else { return nil }
             page = ready
         } catch {
-            return nil  // the storage keeps the reason; the tombstones stay
+            return nil  // The storage records the error. The tombstones stay.
         }
         let entries = page.entries.compactMap { entry -> WalkPage.Entry? in
             guard let record = entry.record, record.isTombstone, !damaged.contains(entry.key) else { return nil }

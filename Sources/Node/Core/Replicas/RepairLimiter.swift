@@ -9,7 +9,7 @@ struct RepairLimiter {
     /// A repair without a response for this many milliseconds no longer counts towards the limit.
     private static let repairTimeout: UInt64 = 1_000
 
-    /// The last permission that each machine was given.
+    /// The last `.repair` input that each machine was given.
     private var given: [(isAllowed: Bool, isCalm: Bool)]
 
     init(partitions: Int) { given = Array(repeating: (true, false), count: partitions) }

@@ -6,7 +6,7 @@ import Logging
 
 /// Creates and steps the state machines of this node's partitions, and delivers their messages.
 final class Replicas {
-    /// Where the other output of the machines goes. None of these may step a machine.
+    /// The recipients of the machines' other output. None of them may step a machine.
     struct Observers {
         var reply: (UInt64, Outcome) -> Void = { _, _ in }
         var status: (Replica) -> Void = { _ in }
@@ -20,8 +20,8 @@ final class Replicas {
         let outgoing: Outgoing
     }
 
-    /// How long to wait for a first connection to a peer. A link that never existed can't break, so without this
-    /// timeout a leader would count on a peer that died before this node started.
+    /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
+    /// timeout a leader would rely on a peer that died before this node started.
     private static let meetingMilliseconds: UInt64 = 1_000
     /// Machines also retry on their timers, so further continuations can be dropped.
     private static let maximumContinuations = 8_192
@@ -80,8 +80,8 @@ final class Replicas {
     }
 
     func install(_ map: ClusterMap) {
-        // Quorum sizes come from the map, never from this node's own file: a leader that counted differently could
-        // take a write for committed that is not.
+        // Quorum sizes come from the map, never from this node's configuration file. A leader that used different sizes
+        // could mistake an uncommitted write for a committed one.
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.verifyReads(verifiesReads) }
         for replica in all { replica.transferLogs(transfersLogs) }
@@ -235,7 +235,7 @@ final class Replicas {
             }
         }
         if output.hasNews { observers.changes(partition) }
-        // Before the replies, so that an application knows of the keys that its transaction has expired.
+        // This precedes the replies, so that an application knows which keys its transaction has expired.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {
             for expiration in output.expirations { expirations.add(expiration, now: context.now) }
         }

@@ -11,7 +11,7 @@ final class ScanBudget {
     private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock
-    /// When the scans so far are paid for, in nanoseconds.
+    /// The time at which the scans so far are paid off, in nanoseconds.
     private var paidAt: UInt64 = 0
     private var sliceEnd: UInt64?
 

@@ -1,10 +1,10 @@
 import KVProtocols
 import KVReplication
 
-/// Counts the keys that a walk through one partition has passed, from the pages that the store returned for it: the
-/// walk itself only knows its position. Confined to the core's thread.
+/// Counts the keys that a walk through one partition has passed. The walk itself knows only its position, so this uses
+/// the pages that the store returned for it. Confined to the core's thread.
 ///
-/// The count is for people: when two walks overlap, as at a change of leaders, it may be wrong until the next one
+/// The count is for display only. If two walks overlap, as at a leader change, it may be wrong until the next walk
 /// begins.
 final class WalkCount {
     private var passed: UInt64 = 0
@@ -30,7 +30,7 @@ final class WalkCount {
         return passed + (horizon == after ? 0 : UInt64(count(upTo: horizon)))
     }
 
-    /// The number of entries of the page up to and including a key; they are in ascending order.
+    /// The number of the page's entries up to and including `key`. The entries are in ascending order.
     private func count(upTo key: Key) -> Int {
         var (low, high) = (0, page.count)
         while low < high {
@@ -42,10 +42,11 @@ final class WalkCount {
 }
 
 extension Heartbeat.Progress {
-    /// Counts what a walk has passed exactly, and estimates the rest from the node's mean partition and record.
+    /// Uses the exact count of keys that a walk has passed, and estimates the rest from the node's mean partition size
+    /// and mean record size.
     /// - Parameters:
-    ///   - passed: keys that the walk has passed.
-    ///   - nodeKeys: keys of all partitions on the node.
+    ///   - passed: the number of keys that the walk has passed.
+    ///   - nodeKeys: the number of keys in all partitions on the node.
     init(passed: UInt64, walk: WalkPosition, nodeKeys: UInt64, nodeBytes: UInt64, partitions: Int) {
         let share = Double(walk.buckets.nonzeroBitCount) / Double(PartitionDigest.bucketCount)
         let expected = Double(nodeKeys) / Double(max(1, partitions)) * share

@@ -52,7 +52,7 @@ final class BackupRequests {
             from: .listing { [reply] in completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
     }
 
-    /// Returns `.passed` if the ballot counter is at least `counter`. Otherwise it starts to raise it.
+    /// Returns `.passed` if the ballot counter is at least `counter`. Otherwise starts raising the counter.
     func raiseVersions(in partition: PartitionID, to counter: UInt64) -> Outcome {
         guard let ballot = replicas[partition]?.leadingBallot else { return .refused(.notLeader(leader: nil)) }
         guard ballot.counter < counter else { return .passed }
@@ -60,7 +60,7 @@ final class BackupRequests {
         return .refused(.electing)
     }
 
-    /// The scan's client is told `.lost`, and starts the partition again.
+    /// The scan's client receives `.lost`, and restarts its scan of the partition.
     private func dropScan(_ rank: BackupRank) {
         guard let partition = scanned.sorted().first(where: { ranks(in: $0).contains(rank) }) else { return }
         replicas[partition]?.dropBackup(rank)

@@ -1,13 +1,13 @@
 public import KVProtocols
 public import KVReplication
 
-/// Backup and restore requests for any partition, which the node forwards to its leader. Safe from any thread.
+/// Backup and restore requests for any partition, which the node forwards to the partition's leader. Thread-safe.
 public protocol BackupSource: Sendable {
     /// `nil` until the node has joined a cluster.
     func clusterMap() async -> ClusterMap?
 
-    /// About 4 MiB of a point-in-time scan at most, plus one value. Needs `ClusterLevel.backups`.
-    /// `.complete` means that all records of the scan are committed.
+    /// Returns the next page of a point-in-time scan: at most about 4 MiB, plus one value. Needs
+    /// `ClusterLevel.backups`. `.complete` means that all records of the scan are committed.
     func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
 
     /// Durably makes the first component of the partition's future versions at least `counter`. Needs

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Detours: operations whose leader this node has no link to are forwarded by a peer that has one.
+/// Routes an operation through a peer if this node has no link to the leader and the peer does.
 ///
-/// A network partition may separate two nodes only, or cut one direction. The leader then rightly goes on leading, and
-/// without detours this node could not reach it for as long as that lasts.
+/// A network partition may separate just two nodes, or cut only one direction. The leader then correctly remains the
+/// leader, and without detours this node could not reach it until the network recovers.
 struct Detours {
-    /// How long a partition may be without a known leader here before peers are asked for one: an election is over by
+    /// How long a partition may have no known leader here before this node tries its peers. An election has finished by
     /// then.
     static let timeoutMilliseconds: UInt64 = 300
     private static let memoryMilliseconds: UInt64 = 5_000
@@ -19,7 +19,8 @@ struct Detours {
 
     var isEmpty: Bool { known.isEmpty }
 
-    /// The node that should forward the operation, as this one can reach no leader; `nil` when it should wait instead.
+    /// The node that should forward the operation because this node cannot reach a leader; `nil` if the operation
+    /// should wait instead.
     static func candidate(for operation: PendingOperation, in view: some RoutingView) -> NodeID? {
         guard isAllowed(for: operation, in: view), let map = view.map, let since = operation.waitingSince,
             view.now >= since + timeoutMilliseconds

@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Has the reader pool fetch the records of transactions with many keys, a part at a time. The machine reads all keys
-/// of a transaction in one step, which would block the event loop even on a fast backend.
+/// Uses the reader pool to prefetch the records of transactions with many keys, in parts. The machine reads all keys of
+/// a transaction in one step, which would block the event loop even on a fast backend.
 struct LargePrefetch {
     private struct Job {
         let id: UInt64
@@ -14,13 +14,14 @@ struct LargePrefetch {
         var next: Int = 0
     }
 
-    /// How long a fetched transaction keeps the cache for itself, in milliseconds. It is usually decided much sooner.
+    /// How long a fetched transaction has exclusive use of the cache, in milliseconds. It is usually decided much
+    /// sooner.
     private static let longestHold: UInt64 = 5_000
 
     private let partKeys: Int
     private var jobs: [Job] = []
     private var fetches: [Fetch] = []
-    /// The cache has room for the records of one transaction.
+    /// The transaction that holds the cache, which has capacity for the records of only one.
     private var holder: (id: UInt64, until: UInt64)?
 
     init(partKeys: Int) { self.partKeys = max(1, partKeys) }
@@ -31,7 +32,7 @@ struct LargePrefetch {
     /// Returns whether the operation is large, and was queued.
     /// - Parameter isBackingUp: whether a backup may need the values that it replaces.
     mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackingUp: Bool) -> Bool {
-        // The holder returns here if it had to wait for a flush.
+        // The holder is submitted again if it had to wait for a flush.
         guard case .transaction(let transaction) = operation, transaction.keys.count > 2 * partKeys, holder?.id != id
         else { return false }
         let inputs: [Key] = isBackingUp ? transaction.keys : transaction.inputKeys

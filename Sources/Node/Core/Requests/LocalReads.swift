@@ -6,8 +6,8 @@ import Logging
 
 /// Reads that bypass the machines: listings, and this replica's own record of a key.
 ///
-/// A read that misses keeps no partial result. It starts again when its fetches have finished, so that it sees the
-/// store at one moment.
+/// A read that misses the cache keeps no partial result. It restarts when its fetches have finished, so that it sees
+/// the store at a single point in time.
 final class LocalReads {
     typealias KeyPage = (keys: [Key], reach: Key?)
 
@@ -73,7 +73,7 @@ final class LocalReads {
     func readNow(_ partition: PartitionID, _ keys: [Key]) -> [Record?] {
         var (records, bytes): ([Record?], Int) = ([], 0)
         for key in keys where bytes < PageBounds.valueBytes {
-            // The operation that confirms the result meets the same error, and repairs the record.
+            // The operation that confirms the result hits the same error, and repairs the record.
             let record = try? context.storage.read(partition, key)
             bytes += record?.value?.count ?? 0
             records.append(record)
@@ -149,7 +149,7 @@ final class LocalReads {
         }
     }
 
-    /// Fails the waiting reads, as the node stops.
+    /// Fails the waiting reads, because the node is stopping.
     func end() {
         for job in waiting.map(\.job) + postponed + exchange(&arrived, with: []) {
             switch job {

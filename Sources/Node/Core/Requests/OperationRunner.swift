@@ -5,14 +5,16 @@ import KVTransport
 
 /// Admits operations, carries out the router's decisions and delivers the outcomes.
 final class OperationRunner {
-    /// The limit of deletes in flight from the expiry queue, and from the search. Clients wait behind them.
+    /// The limit on deletes in flight, applied separately to the expiry queue and the expiry search. Clients wait
+    /// behind these deletes.
     private static let maximumExpiring = 1_024
     private static let expiryVisitsPerTick = 4_096
     private static let remindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let calmAfter: UInt64 = 500
-    /// An application's other requests, also its deletes, queue behind a write that waits for a flush.
+    /// How long an application's write may wait for a flush. The application's other requests, including its deletes,
+    /// queue behind it.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
     let outcomes: OutcomeMonitor
@@ -26,11 +28,12 @@ final class OperationRunner {
     private var largePrefetch: LargePrefetch
     /// The keys from the expiry queue that are being deleted.
     private var expiring: Set<Key> = []
-    /// Those from the search are counted separately, so that its backlog does not delay the queue.
+    /// The keys from the expiry search that are being deleted. They are counted separately, so that the search's
+    /// backlog does not delay the queue.
     private var searched: Set<Key> = []
-    /// The response to all further operations, during a shutdown.
+    /// The rejection that all further operations receive during a shutdown.
     private var closure: Refusal?
-    /// When a client's operation last arrived here, or its record from another leader.
+    /// When this node last received a client operation, or a client's record from another leader.
     private(set) var servedAt: UInt64 = 0
     private(set) var counters = CoreCounters()
     private(set) var traffic = Traffic()
@@ -57,8 +60,8 @@ final class OperationRunner {
         disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
     }
 
-    /// The partitions in which a write of one of these keys is pending since before the key expired. A write judges
-    /// expiry at its arrival, so it may still find the key, which was then never absent.
+    /// The partitions in which a write to one of these keys has been pending since before the key expired. A write
+    /// checks expiry as of its arrival, so it may still find the key, in which case the key was never absent.
     func partitions(mayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
@@ -194,7 +197,7 @@ final class OperationRunner {
 
     // MARK: Ending
 
-    /// Takes an outcome from a machine here, or from the peer that the operation was forwarded to.
+    /// Handles an outcome from a local machine, or from the peer that the operation was forwarded to.
     func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID? = nil) {
         guard let ending = router.finish(id, outcome, from: node, in: self) else { return }
         deliver(ending, by: node ?? me)
@@ -203,8 +206,8 @@ final class OperationRunner {
     func expireOverdue() {
         let overdue = router.ids { [now] in now >= $0.deadline }
         guard !overdue.isEmpty else { return }
-        // Only its machine knows whether an operation was proposed. It searches all its queues for each cancellation,
-        // so they are batched.
+        // Only the machine knows whether an operation was proposed. Each cancellation makes it search all its queues,
+        // so cancellations are batched.
         var atMachines: [PartitionID: Set<UInt64>] = [:]
         for id in overdue {
             guard let pending = router[id], pending.stage == .atMachine else { continue }
@@ -263,7 +266,8 @@ final class OperationRunner {
             let outcome: Outcome = ending.operation.deliverable(
                 ending.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
-            // A large read is queued immediately, so that `isCongested` counts it for the next one of this turn.
+            // A large read result is queued immediately, so that `isCongested` accounts for it when the next one in
+            // this turn is sent.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
             return countFailure(outcome, of: ending.operation, by: leader)
         }
@@ -325,7 +329,7 @@ final class OperationRunner {
         }
     }
 
-    /// Deletes a key that the search has found. At the limit, the key is left for its next pass.
+    /// Deletes a key that the expiry search has found. At the limit, the key is left for the search's next pass.
     func deleteExpired(_ key: Key, in partition: PartitionID) {
         guard searched.count < Self.maximumExpiring, mayDeleteExpired(key, in: partition) else { return }
         searched.insert(key)
@@ -339,7 +343,7 @@ final class OperationRunner {
 
     /// The leader reads the key, which turns an expired value into a tombstone.
     private func readExpired(_ key: Key, in partition: PartitionID) {
-        // No client asked for this read, so it must not slow repairs as client traffic does.
+        // No client requested this read, so it must not slow down repairs as client traffic does.
         let served = servedAt
         begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
         servedAt = served

@@ -5,7 +5,8 @@ import KVTransport
 /// Holds a leader's pages until a barrier in each partition shows that everything they saw is committed. Pages that
 /// were scanned with no message or write in between saw the same state, so they share their barriers.
 struct PageBarriers {
-    /// A barrier behind a value that no quorum has space for never passes, and a prefix delete needs the page anyway.
+    /// The barrier's timeout on full disks. A barrier behind a value that no quorum has space for never passes, but a
+    /// prefix delete still needs the page.
     private static let fullMilliseconds: UInt64 = 500
 
     private var groups: [Group] = []
@@ -23,7 +24,7 @@ struct PageBarriers {
         }
     }
 
-    /// Must directly follow the scans.
+    /// Starts the barriers. Must be called directly after the scans.
     mutating func begin(on operations: OperationRunner, now: UInt64) {
         for group in exchange(&groups, with: []) {
             group.finishIfComplete()
@@ -37,9 +38,9 @@ struct PageBarriers {
     }
 }
 
-/// The pages of the same partitions.
+/// The pages that cover the same partitions.
 ///
-/// `@unchecked Sendable`: created and called on the core's thread only, as every completion is.
+/// `@unchecked Sendable`: like every completion, it is created and called only on the core's thread.
 private final class Group: @unchecked Sendable {
     let partitions: [PartitionID]
     var pages: [(_ failed: [PartitionID]) -> Void] = []

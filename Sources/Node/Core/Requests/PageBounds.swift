@@ -1,10 +1,12 @@
-/// The limits that end a page of a listing before its limit of entries.
+/// The limits that can end a page of a listing before it has the requested number of entries.
 enum PageBounds {
-    /// The limit of value bytes in one page; a longer value has a page of its own.
+    /// The maximum number of value bytes in one page. A larger value gets a page of its own.
     static let valueBytes = 4 << 20
-    /// Entries examined for one page, deleted and expired ones included: bounds how long a page occupies the core.
+    /// The maximum number of entries examined for one page, including deleted and expired ones. It bounds how long a
+    /// page occupies the core.
     static let entriesLookedAt = 4_096
-    /// Damaged records that one page skips: a leader asks all members for each of them.
+    /// The maximum number of corrupt records that one page skips, because a leader queries all replicas for each of
+    /// them.
     static let damagedRecords = 64
 
     /// How many values of these lengths fit into one page: at least one, if there is any.

@@ -3,9 +3,9 @@ import KVStorage
 
 /// One page of live keys from several partitions, in key order.
 ///
-/// It reads a few entries of each partition at a time, so that the cost is proportional to the page's limit, and values
-/// only for the entries returned. The page ends early when it has enough bytes or has skipped many deleted or corrupt
-/// records, because the node's other work waits for it.
+/// It reads a few entries of each partition at a time, so that the cost is proportional to the page's limit, and reads
+/// values only for the entries that it returns. The page ends early when it has enough bytes or has skipped many
+/// deleted or corrupt records, because the node's other work waits for it.
 struct PageMerge {
     private struct Cursor {
         let partition: PartitionID
@@ -24,12 +24,12 @@ struct PageMerge {
     private var purgedKeys: Int = 0
 
     private(set) var entries: [KeyRecord] = []
-    /// The keys that were left out because they have expired, with the time of that in milliseconds since 1970.
+    /// The keys that were omitted because they have expired, with their expiry times in milliseconds since 1970.
     private(set) var expired: [Key: UInt64] = [:]
     /// The key up to which the page is complete; `nil` if no keys follow.
     private(set) var reach: Key?
-    /// Partitions that could not be read completely. Leaving out a corrupt record would claim that its key does not
-    /// exist, so its partition is incomplete until the record has been repaired.
+    /// Partitions that could not be read completely. Omitting a corrupt record would imply that its key does not exist,
+    /// so its partition is incomplete until the record has been repaired.
     private(set) var incomplete: [PartitionID] = []
     private(set) var damaged: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
@@ -90,7 +90,7 @@ struct PageMerge {
             (cursors[index].page, cursors[index].after, cursors[index].isLast) = (entries[...], reach, reach == nil)
             guard let reach else { continue }
             purgedKeys += max(0, chunk - entries.count)
-            // As a tombstone, the last purged key lets the page end there.
+            // Treating the last purged key as a tombstone lets the page end there.
             if entries.isEmpty {
                 cursors[index].page = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
             }

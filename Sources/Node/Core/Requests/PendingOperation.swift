@@ -4,7 +4,7 @@ import KVReplication
 /// A client's operation that has no outcome yet.
 struct PendingOperation {
     enum Stage: Equatable {
-        /// No leader is known, or the leader refused for the moment.
+        /// No leader is known, or the leader temporarily rejected the operation.
         case waiting(retryAt: UInt64)
         /// This node leads, and the reader pool is fetching the operation's records.
         case prefetching
@@ -19,12 +19,12 @@ struct PendingOperation {
         }
     }
 
-    /// Who receives the outcome.
+    /// The recipient of the outcome.
     enum Origin {
         case client(@Sendable (Answer) -> Void)
         /// A client, for one operation of its batch.
         case batch(@Sendable (Int, Answer) -> Void, id: Int)
-        /// A peer that asked under this number.
+        /// A peer, which sent the request with this ID.
         case peer(NodeID, id: UInt64)
         /// A peer without a link to the leader.
         case detour(NodeID, id: UInt64)
@@ -40,7 +40,8 @@ struct PendingOperation {
             }
         }
 
-        /// Whether the sender took this node for the leader: the operation is then neither forwarded nor retried.
+        /// Whether the sender assumed that this node is the leader. The operation is then neither forwarded nor
+        /// retried.
         var isForLeader: Bool {
             switch self {
             case .client, .batch, .detour: false
@@ -59,14 +60,15 @@ struct PendingOperation {
     /// Whether it is waiting here, at its leader, for a flush on a nearly full disk.
     var awaitsFlush = false
     var quorumLostAt: UInt64?
-    /// Since when this node has known no leader that it can ask.
+    /// The time since which this node has known no reachable leader.
     var waitingSince: UInt64?
 
     /// Replaces an outcome that could not reach the forwarding peer, which would otherwise wait until its timeout.
     func deliverable(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool) -> Outcome
     {
         if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation {
-            // A peer that sends a limit can parse this refusal, even if the new level has not reached this node.
+            // A peer that sends a limit can parse this rejection, even if the new cluster level has not reached this
+            // node.
             let isUnderstood = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
             return isUnderstood ? outcome : .refused(.overloaded)
         }

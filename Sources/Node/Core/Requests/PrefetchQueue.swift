@@ -18,11 +18,11 @@ struct PrefetchQueue<Item> {
         count += 1
     }
 
-    /// Removes and returns the items that no longer wait. O(partitions with items + items returned).
+    /// Removes and returns the items that are ready. O(partitions with items + items returned).
     mutating func takeReady() -> [Item] {
         guard !isEmpty else { return [] }
         var ready: [Item] = []
-        // Sorted so that simulated runs repeat exactly.
+        // Sorted, so that simulations are repeatable.
         for partition in queues.compactMap({ Self.isReady($0.value) ? $0.key : nil }).sorted() {
             guard var queue = queues.removeValue(forKey: partition) else { continue }
             while Self.isReady(queue) { ready.append(queue.removeFirst().item) }
@@ -37,7 +37,7 @@ struct PrefetchQueue<Item> {
         count = queues.values.reduce(0) { $0 + $1.count }
     }
 
-    /// Reads finish roughly in order, so the last one usually decides.
+    /// Reads finish roughly in order, so the last one is checked first.
     private static func isReady(_ queue: CircularBuffer<(item: Item, fetches: [Fetch])>) -> Bool {
         queue.first?.fetches.reversed().allSatisfy(\.isDone) ?? false
     }

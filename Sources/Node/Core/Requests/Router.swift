@@ -39,7 +39,7 @@ struct Router {
         }
     }
 
-    /// No client chooses these numbers, so they need no expensive hash.
+    /// Clients cannot choose these numbers, so a cheap hash is safe.
     private struct ID: Hashable {
         let number: UInt64
 
@@ -69,14 +69,15 @@ struct Router {
     /// In no particular order.
     var all: some Sequence<PendingOperation> { operations.values }
 
-    /// Sorted, so that simulated runs repeat exactly.
+    /// Sorted, so that simulations are repeatable.
     func ids(where isIncluded: (PendingOperation) -> Bool) -> [UInt64] {
         operations.compactMap { isIncluded($0.value) ? $0.key.number : nil }.sorted()
     }
 
     // MARK: Leaders
 
-    /// The leader as far as this node knows; for partitions held elsewhere the last hint, or the preferred leader.
+    /// The leader as far as this node knows. For a partition without a local replica, this is the last hint, or else
+    /// the preferred leader.
     func leader(of partition: PartitionID, in view: some RoutingView) -> NodeID? {
         switch view.role(in: partition) {
         case .leader: return view.me
@@ -90,7 +91,7 @@ struct Router {
 
     mutating func note(leader: NodeID?, of partition: PartitionID) { hints[Int(partition.rawValue)] = leader }
 
-    /// For a partition held elsewhere, tries the next replica as its leader.
+    /// For a partition without a local replica, tries the next replica as its leader.
     mutating func distrust(_ node: NodeID, _ partition: PartitionID, in view: some RoutingView) {
         guard Int(partition.rawValue) < hints.count, leader(of: partition, in: view) == node else { return }
         note(leader: Self.member(of: partition, after: node, in: view), of: partition)
@@ -163,7 +164,8 @@ struct Router {
 
     // MARK: Outcomes
 
-    /// Takes an outcome from a peer, or with `nil` from this node. Returns `nil` if it is stale or will be retried.
+    /// Handles an outcome from a peer, or from this node if `node` is `nil`. Returns `nil` if the outcome is stale or
+    /// the operation will be retried.
     mutating func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID?, in view: some RoutingView) -> Ending? {
         guard let index = operations.index(forKey: ID(id)) else { return nil }
         if let node, operations.values[index].stage != .forwarded(node) { return nil }
@@ -182,7 +184,7 @@ struct Router {
         }
     }
 
-    /// Ends an operation that has run out of time. If a machine has it, cancel it there first.
+    /// Ends an operation that has timed out. If a machine has it, cancel it there first.
     mutating func expire(_ id: UInt64, in view: some RoutingView) -> Ending? {
         guard let operation = operations[ID(id)] else { return nil }
         switch operation.stage {
@@ -205,7 +207,7 @@ struct Router {
         return Ending(pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
     }
 
-    /// The link to a peer broke. Reads are retried; writes may or may not have been applied.
+    /// Handles a broken link to a peer. Reads are retried; writes may or may not have been applied.
     mutating func lose(_ node: NodeID, in view: some RoutingView) -> [Ending] {
         var endings: [Ending] = []
         for id in ids(where: { $0.stage == .forwarded(node) }) {
@@ -244,7 +246,7 @@ struct Router {
         }
     }
 
-    /// Explains a missing leader by too few replicas, if that is visible from here.
+    /// Returns `.noQuorum` if this node can see that the leader is missing because too few replicas are reachable.
     private static func missingQuorum(for operation: PendingOperation, in view: some RoutingView) -> Refusal? {
         if case .noQuorum = operation.lastRefusal { return operation.lastRefusal }
         guard let map = view.map else { return nil }

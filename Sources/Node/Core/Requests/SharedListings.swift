@@ -1,9 +1,9 @@
 import KVSystem
 import Synchronization
 
-/// Lets concurrent requests for the same page share one listing, as when all watchers of a prefix get a reset.
+/// Lets concurrent requests for the same page share one listing, for example when all watchers of a prefix get a reset.
 ///
-/// A request never takes the result of a listing that began before it, which could lack an acknowledged write. The
+/// A request never uses the result of a listing that began before it, which could lack an acknowledged write. The
 /// requests that arrive during one listing share the next.
 final class SharedListings: Sendable {
     private typealias Follower = CheckedContinuation<ListReply?, Never>
@@ -11,7 +11,7 @@ final class SharedListings: Sendable {
     private struct Line {
         /// The listings that are running or waiting.
         var listings: Int = 0
-        /// Holds back the next listing until it is cancelled.
+        /// Delays the next listing until this task finishes or is cancelled.
         var gate: Task<Void, Never>?
         var followers: [Follower] = []
     }
@@ -19,7 +19,8 @@ final class SharedListings: Sendable {
     private let lines = Mutex<[ListRequest: Line]>([:])
     private let longestWait: Duration
 
-    /// - Parameter longestWait: for the previous listing, which may be waiting for an unavailable partition.
+    /// - Parameter longestWait: how long to wait for the previous listing, which may be blocked by an unavailable
+    ///   partition.
     init(longestWait: Duration = .milliseconds(20)) { self.longestWait = longestWait }
 
     /// The number of requests that will share the next listing.

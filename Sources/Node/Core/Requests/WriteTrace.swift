@@ -3,28 +3,29 @@ import KVSystem
 import KVReplication
 import Synchronization
 
-/// A write's way through the members of its partition, as its leader saw it.
+/// A write's path through the replicas of its partition, as seen by the leader.
 public struct WritePath: Hashable, Sendable {
     public struct Member: Hashable, Sendable {
         public var node: String
-        /// When it had the write on disk, in milliseconds after the write arrived; `nil` when it had not yet.
+        /// When the replica had the write on disk, in milliseconds after the write arrived; `nil` if it did not have it
+        /// yet.
         public var onDisk: Double?
 
         public init(node: String, onDisk: Double?) { (self.node, self.onDisk) = (node, onDisk) }
     }
 
-    /// When enough members had it.
+    /// When a write quorum had the write.
     public var chosen: Double
     public var members: [Member]
 
     public init(chosen: Double, members: [Member]) { (self.chosen, self.members) = (chosen, members) }
 }
 
-/// One write that is followed. The core notes the times, and the client's answer takes them along.
+/// The trace of one write. The core records the times, which are returned with the client's response.
 final class WriteTrace: Sendable {
     private struct State {
-        /// Covers all of the partition's writes: this one may wait before it is proposed, so its version is not known
-        /// until it has an outcome.
+        /// Covers all of the partition's writes, because the traced write may wait before it is proposed, so its
+        /// version is not known until it has an outcome.
         var stored: [Version: [NodeID: UInt64]] = [:]
         var isOver = false
     }
@@ -49,7 +50,7 @@ final class WriteTrace: Sendable {
         }
     }
 
-    /// The write has its answer. `nil` when this node did not lead its key.
+    /// Ends the trace once the write has its outcome. Returns `nil` if this node did not lead its key.
     func end(_ outcome: Outcome) -> WritePath? {
         state.locked { state in
             state.isOver = true
@@ -86,7 +87,7 @@ final class WriteTraces {
     }
 
     func noteStored(_ partition: PartitionID, _ input: Input) {
-        // Otherwise every later message would be compared with writes that have had their answers.
+        // Otherwise every later message would be compared with writes that have already completed.
         traced.removeAll(where: \.isOver)
         guard case .message(let node, let header, .accepted(let sequence)) = input else { return }
         let version = Version(ballot: header.ballot, sequence: sequence)

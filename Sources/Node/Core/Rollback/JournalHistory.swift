@@ -1,9 +1,9 @@
 import KVProtocols
 import KVTransport
 
-/// The latest starts of a data directory, which show whether a journal position belongs to its past.
+/// The most recent starts of a data directory, which show whether a journal position is part of its history.
 ///
-/// The current position alone would not do: each start writes to the journal, so a restored copy eventually passes any
+/// The current position alone is not enough: each start writes to the journal, so a restored copy eventually passes any
 /// position that a peer remembers.
 struct JournalHistory: Codable, Equatable {
     private struct Start: Codable, Equatable {
@@ -25,7 +25,7 @@ struct JournalHistory: Codable, Equatable {
         starts.append(Start(boot: boot, nonce: nonce, found: found))
     }
 
-    /// A position of the current start.
+    /// Returns the mark for a journal position in the current start.
     func mark(_ position: UInt64, of identity: NodeIdentity) -> JournalMark? {
         starts.last.map {
             JournalMark(

@@ -3,11 +3,11 @@ import KVStorage
 import KVTransport
 import Logging
 
-/// Detects without a controller that this node's data directory was restored from an older copy.
+/// Detects, without a controller, that this node's data directory was restored from an older copy.
 ///
 /// Nodes announce their journal positions to each other. On each new link, a node is sent the position that the peer
 /// remembers, and looks for it in its own history. If it is missing, the node stops voting until the controller has
-/// given it a new ID or incarnation.
+/// assigned it a new ID or incarnation.
 final class RollbackGuard {
     static let historyName = "journal_history"
     /// In milliseconds.
@@ -82,7 +82,7 @@ final class RollbackGuard {
         if context.storage.appended != seenPosition { latestChange = context.storage.appended }
         marks.save(in: context, map: cluster.map, immediately: false)
         seenPosition = context.storage.appended
-        // A rejected node must not overwrite the evidence against it.
+        // A rejected node must not overwrite the peers' marks, which are the evidence of its rollback.
         if cluster.refusal == nil { exchange() }
     }
 

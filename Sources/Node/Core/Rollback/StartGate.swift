@@ -18,8 +18,9 @@ struct StartGate {
     private var isWelcome = false
 
     /// - Parameters:
-    ///   - peers: those of the stored map; `nil` if the node need not be checked.
-    ///   - siblings: peers on the same machine. They respond without a network, and are restored along with this node.
+    ///   - peers: the peers in the stored map; `nil` if the node need not be checked.
+    ///   - siblings: peers on the same machine. They respond even without a network, and are restored along with this
+    ///     node.
     init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
         (startedAt, isExempt, pending) = (now, peers == nil, Set(peers ?? []))
         self.siblings = pending.isSubset(of: siblings) ? [] : siblings
@@ -31,7 +32,7 @@ struct StartGate {
         if !siblings.contains(peer) { firstAcceptedAt = firstAcceptedAt ?? now }
     }
 
-    /// The controller has compared the journal position.
+    /// Records that the controller has checked the journal position.
     mutating func welcome() { isWelcome = true }
 
     func isAccepted(by peer: NodeID) -> Bool { accepted.contains(peer) }
@@ -40,7 +41,7 @@ struct StartGate {
     func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
 
     /// An additional condition for the system partition.
-    /// - Parameter replicas: those of that partition.
+    /// - Parameter replicas: the replicas of the system partition.
     func allowsSystemVotes(among replicas: @autoclosure () -> [NodeID], now: UInt64) -> Bool {
         isWelcome || pending.isDisjoint(with: replicas()) || now >= (firstAcceptedAt ?? now) + Self.systemWait
     }

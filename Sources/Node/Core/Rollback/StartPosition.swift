@@ -1,9 +1,9 @@
-/// The journal position that a node shows to the controller. The controller takes a position lower than the one it
-/// remembers for a folder that was rolled back.
+/// The journal position that a node reports to the controller. If it is lower than the position that the controller
+/// remembers, the controller concludes that the data directory was rolled back.
 ///
-/// A start itself writes to the journal: the boot counter, and whatever happens while the controller is away. With
-/// these writes an old copy could pass the remembered position. So the node shows the position that it found in the
-/// folder until the controller has accepted this start.
+/// A start itself writes to the journal: the boot counter, and any activity while the controller is unreachable. With
+/// these writes, an old copy could pass the remembered position. The node therefore reports the position that it found
+/// in the data directory until the controller has accepted this start.
 struct StartPosition: Sendable {
     /// The journal's position before this process wrote anything.
     let found: UInt64

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The nodes of the cluster map, with the addresses that they have reported since. Without these, nodes that all moved
-/// could not elect the controller that would publish their new addresses.
+/// The nodes of the cluster map, with any newer addresses that they have reported. Without these, nodes whose addresses
+/// all changed could not elect the controller that would publish the new addresses.
 struct PeerAddressBook {
     private var listed: [NodeInfo] = []
     private var moved: [NodeID: NodeInfo] = [:]

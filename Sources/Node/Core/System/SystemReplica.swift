@@ -65,7 +65,7 @@ final class SystemReplica {
         if let membership = map.system { step(.membership(membership)) }
     }
 
-    /// Starts over under the node's new identity.
+    /// Resets the replica for the node's new identity.
     func wipe() {
         requests.abandonAll()
         gate.dropMessages()
@@ -74,7 +74,7 @@ final class SystemReplica {
         machine = Self.makeMachine(turn.store, context, cluster)
     }
 
-    /// Takes an input that all partitions receive.
+    /// Handles an input that all partitions receive.
     func observe(_ input: Input) {
         switch input {
         case .peerLost, .peerBack, .leaving, .fence, .resign: step(input)

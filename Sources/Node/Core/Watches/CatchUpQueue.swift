@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Limits the polls of detached watchers. Each leader has its own queue, so that a hung one delays no other's.
+/// Limits the polls of detached watchers. Each leader has its own queue, so that a hung leader does not delay polls to
+/// other leaders.
 struct CatchUpQueue {
     private struct Line {
         var waiting = UniqueQueue()
@@ -15,7 +16,7 @@ struct CatchUpQueue {
 
     mutating func finish(_ watcher: Int, at node: NodeID) { lines[node]?.polling.remove(watcher) }
 
-    /// - Parameter poll: returns `nil` for a watcher that no longer needs one.
+    /// - Parameter poll: returns `nil` for a watcher that no longer needs a poll.
     mutating func takePolls(concurrency: Int, _ poll: (Int, NodeID) -> WatchPoll?) -> [WatchPoll] {
         guard !lines.isEmpty else { return [] }
         var polls: [WatchPoll] = []

@@ -2,16 +2,17 @@ import KVProtocols
 import KVReplication
 import KVTransport
 
-/// A poll at a leader, which collects changes until it has a response.
+/// A long poll on a leader, which collects changes until it is ready to respond.
 final class WaitingWatch {
-    /// A response takes no further partition's changes beyond these limits.
+    /// Once a response reaches these limits, it takes no changes from further partitions.
     private static let maximumChanges: Int = 1_000
     private static let maximumBytes: Int = 1 << 20
-    /// A feed that polls again immediately gets the changes of this many milliseconds in one response. Lock
-    /// waiters watch without values, and each delay would add to a handover.
+    /// A feed that polls again immediately gets this many milliseconds of changes in one response. Lock waiters watch
+    /// without values and get the shorter interval, because any delay slows a lock handover.
     private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
 
-    /// The positions up to which changes were examined. They also move past changes that do not match the prefix.
+    /// The positions up to which changes have been examined. They also advance past changes that do not match the
+    /// prefix.
     private var partitions: [WatchedPartition]
     private let places: [PartitionID: Int]
     private let prefix: [UInt8]
@@ -23,12 +24,12 @@ final class WaitingWatch {
     private var foundBytes: Int = 0
     private var lost: [PartitionID] = []
     private var unable: [PartitionID] = []
-    /// The places of the partitions whose leader has not been able to report on them.
+    /// The indices in `partitions` of those on which the leader has not been able to report.
     private var unconfirmed: Set<Int> = []
-    /// The places of the partitions that must be examined again even without news.
+    /// The indices in `partitions` of those that must be examined again even without new changes.
     private var unfinished: Set<Int> = []
     private var isNew: Bool = true
-    /// Whether a partition without a position has got its first one.
+    /// Whether a partition that had no position has received its first one.
     private var hasBeginnings: Bool = false
 
     init(
@@ -59,11 +60,11 @@ final class WaitingWatch {
 
     func fail() { completion.take()?(nil) }
 
-    /// Collects new changes, and responds if it is time.
+    /// Collects new changes, and responds if a response is due.
     func update(changed: inout [PartitionNews], retries: Bool, now: UInt64, _ look: Watches.Look) {
         guard !isFinished else { return }
         if isNew {
-            // The first partition varies, or busy ones could fill every response and starve the others.
+            // The starting partition varies. Otherwise busy partitions could fill every response and starve the rest.
             for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, look) }
             isNew = false
         } else {
@@ -87,7 +88,7 @@ final class WaitingWatch {
         if news.known?.after != version {
             news.known = (version, look(news.partition, version, [], Self.maximumChanges))
         }
-        // The leader may still have this prefix's changes where it has dropped others.
+        // The leader may still have this prefix's changes even if it has dropped those of other keys.
         guard case .told(let changes, let upTo)? = news.known?.changes, changes.count < Self.maximumChanges else {
             return examine(place, look)
         }

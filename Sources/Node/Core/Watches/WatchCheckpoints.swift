@@ -24,7 +24,7 @@ struct WatchCheckpoints {
     private let poolBytes: Int
     private var pools: [UInt64: Pool] = [:]
 
-    /// - Parameter maximumBytes: of each pool. All pools together have twice as much.
+    /// - Parameter maximumBytes: the limit for each pool. The limit for all pools together is twice as high.
     init(maximumBytes: Int = 32 << 20) { poolBytes = maximumBytes }
 
     /// - Parameter reader: the name of the token, if it is read-only.

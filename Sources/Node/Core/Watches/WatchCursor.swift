@@ -1,13 +1,13 @@
 internal import KVProtocols
 
-/// A client's position in the changes of all partitions. It holds versions, not places in a node's memory, so its bytes
-/// can be given to any node of the cluster, whoever leads by then.
+/// A client's position in the changes of all partitions. It holds versions, not offsets in a node's memory, so its
+/// bytes are valid on any node of the cluster, even after a leader change.
 public struct WatchCursor: Hashable, Sendable {
-    /// The cluster that the versions belong to: they mean nothing in another one.
+    /// The cluster that the versions belong to. They are meaningless in any other cluster.
     var cluster: UInt64
-    /// The last version reported for each partition; `nil` when no change was reported yet.
+    /// The last version reported for each partition; `nil` if no change has been reported yet.
     var versions: [Version?]
-    /// The saved cursor that has the versions that are `nil` here: see `WatchIDs`.
+    /// The ID of the saved cursor that supplies the versions that are `nil` here: see `WatchIDs`.
     private(set) var checkpoint: UInt64?
 
     init(cluster: UInt64, partitions: Int) {
@@ -18,8 +18,8 @@ public struct WatchCursor: Hashable, Sendable {
     private enum Format: UInt8 {
         /// The cluster, a count, and the version of each partition.
         case full = 1
-        /// The same for some partitions only. Then follow the checkpoint or 0, the number of all partitions, and for
-        /// each version the number of partitions skipped before it.
+        /// Like `full`, but for some partitions only. It is followed by the checkpoint or 0, the total number of
+        /// partitions, and, for each version, the number of partitions skipped before it.
         case sparse = 2
     }
 
@@ -52,7 +52,7 @@ public struct WatchCursor: Hashable, Sendable {
         WatchCursor.put(UInt64(versions.count), to: &bytes)
         var last = Ballot.zero
         for version in versions {
-            // Neighbouring partitions often have the same leader since the same election.
+            // Adjacent partitions often have the same ballot: the same leader, from the same election.
             let ballot = version?.ballot ?? .zero
             WatchCursor.put(ballot == last ? 0 : ballot.counter + 1, to: &bytes)
             if ballot != last { WatchCursor.put(UInt64(ballot.node.rawValue), to: &bytes) }
@@ -62,7 +62,7 @@ public struct WatchCursor: Hashable, Sendable {
         return bytes
     }
 
-    /// Returns `nil` when the bytes are no cursor.
+    /// Returns `nil` if the bytes are not a valid cursor.
     public init?(bytes: [UInt8]) {
         var rest = bytes[...]
         guard let format = rest.popFirst().flatMap({ Format(rawValue: $0) }), rest.count >= 8 else { return nil }
@@ -100,7 +100,7 @@ public struct WatchCursor: Hashable, Sendable {
         return true
     }
 
-    /// Writes seven bits per byte, the lowest first; the eighth bit says that more follow.
+    /// Writes a varint: seven bits per byte, lowest first. The eighth bit is set if more bytes follow.
     private static func put(_ number: UInt64, to bytes: inout [UInt8]) {
         var rest = number
         while rest > 0x7F {

@@ -3,7 +3,7 @@ import KVTransport
 
 /// Runs the `WatchHub` within the core's turns, and sends its polls.
 final class WatchDriver: WatchRoutes {
-    /// The time for a response to arrive, before the leader counts as silent.
+    /// How long to wait for a response before the leader is considered unresponsive.
     private static let timeoutMilliseconds: UInt64 = 2_500
 
     private let hub = WatchHub()

@@ -5,10 +5,10 @@ import KVTransport
 final class WatchFeed {
     /// How long a leader holds a poll while there are no changes.
     private static let waitMilliseconds: UInt32 = 2_000
-    /// The same where an empty response is news too.
+    /// The shorter wait, used when an empty response is also informative.
     private static let shortWaitMilliseconds: UInt32 = 50
 
-    /// That of the watcher for which it was created.
+    /// The ID of the watcher for which the feed was created.
     let id: Int
     let scope: WatchScope
     let ids = SharedWatchIDs()
@@ -24,7 +24,8 @@ final class WatchFeed {
     private var generations: [NodeID: Int] = [:]
     /// The leaders whose last response had no space for more changes.
     private var backlogged: Set<NodeID> = []
-    /// A lock's waiter leaves after one change, and a poll cannot be withdrawn from its leader.
+    /// Whether the feed may end soon: a lock waiter leaves after one change. Its polls are then short, because a poll
+    /// cannot be withdrawn from its leader.
     private var mayEndSoon: Bool = false
 
     init(id: Int, scope: WatchScope, from cursor: WatchCursor) {
@@ -37,7 +38,7 @@ final class WatchFeed {
 
     var followsAll: Bool { leaders.count == partitions.count }
 
-    /// Whether changes in these partitions, which are one or all, arrive as they are committed.
+    /// Whether changes in the given partitions arrive as they are committed. The range is either one partition or all.
     func isCurrent(in some: Range<Int>) -> Bool {
         guard some.count == 1 else { return followsAll && backlogged.isEmpty }
         return leaders[some.lowerBound].map { !backlogged.contains($0) } ?? false
@@ -66,7 +67,7 @@ final class WatchFeed {
         }
     }
 
-    /// Whether another poll has replaced this one, and fetches its changes again.
+    /// Whether a newer poll has replaced this one, and fetches its changes again.
     func hasReplaced(_ poll: WatchPoll) -> Bool {
         guard case .follow(_, let generation) = poll.purpose else { return false }
         return generation != generations[poll.node]

@@ -12,7 +12,7 @@ final class WatchHub {
         var queueBytes: Int = 4 << 20
         /// Beyond this many bytes in all queues, only watchers that are idle get further changes.
         var totalBytes: Int = 64 << 20
-        /// The polls of detached watchers that one leader has at a time.
+        /// The maximum number of concurrent polls by detached watchers to one leader.
         var catchUps: Int = 16
         /// Watchers can share the core's event loop, where a long fan-out would delay requests and heartbeats.
         var watchersPerTurn: Int = 64
@@ -24,7 +24,7 @@ final class WatchHub {
         var deliveries: [(watcher: Int, delivery: Watcher.Delivery?)] = []
     }
 
-    /// The interval of retries.
+    /// The retry interval.
     private static let tickMilliseconds: UInt64 = 50
     /// The watchers' heartbeats are spread over the ticks of a second.
     private static let phases: Int = 20
@@ -43,7 +43,7 @@ final class WatchHub {
     private var retries: [Int] = []
     private var catchUps = CatchUpQueue()
     private var phases = [Set<Int>](repeating: [], count: WatchHub.phases)
-    /// For each feed, the partitions that a missing link keeps it from following.
+    /// For each feed, the partitions that it cannot follow because of a missing link.
     private var unreachable: [Int: Set<Int>] = [:]
     private var lastTick: UInt64 = 0
 
@@ -53,7 +53,7 @@ final class WatchHub {
     /// Whether another turn is due without a tick or a response.
     var hasBacklog: Bool { !pending.isEmpty }
 
-    /// - Parameter id: must never be used again.
+    /// - Parameter id: must never be reused.
     func join(_ id: Int, _ scope: WatchScope, from start: WatchCursor, now: UInt64) {
         let shared: WatchScope =
             feeds[scope] != nil ? scope : scope.feed(among: feeds.keys, exactFeeds: limits.exactFeeds)
@@ -83,14 +83,15 @@ final class WatchHub {
         feeds[watcher.feed.scope] = nil
     }
 
-    /// Notes that the watcher's client is ready for one delivery.
+    /// Records that the watcher's client is ready for one delivery.
     func wait(_ id: Int, now: UInt64) {
         guard let watcher = watchers[id] else { return }
         watcher.isWaiting = true
         if watcher.hasNews(now: now) || watcher.awaitsFeed { pending.append(id) }
     }
 
-    /// - Parameter replies: those since the last turn. Every poll must get one, which is `nil` if it failed.
+    /// - Parameter replies: the replies since the last turn. Every poll must get one, which is `nil` if the poll
+    ///   failed.
     func turn(_ replies: [(poll: WatchPoll, reply: PeerReply?)], now: UInt64, routes: some WatchRoutes) -> Work {
         var work = Work()
         for (poll, reply) in replies { work.polls += receive(poll.response(from: reply), to: poll, now, routes) }

@@ -3,8 +3,8 @@ import KVTransport
 import NIOCore
 import Synchronization
 
-/// Connects the tasks of watchers to the core. It is separate from the core's mailbox, so that a watch can end while
-/// the core is blocked. Safe from any thread.
+/// Connects the watchers' tasks to the core. It is separate from the core's mailbox, so that a watch can end while the
+/// core is blocked. Thread-safe.
 final class WatchInbox: Sendable {
     enum Event: Sendable {
         case join(Int, WatchScope, WatchCursor)
@@ -17,7 +17,7 @@ final class WatchInbox: Sendable {
 
     private struct Watch {
         let shortcut: WatchShortcut?
-        /// Its task, while that waits for a delivery.
+        /// The watch's task, while it waits for a delivery.
         var waiter: Waiter?
     }
 
@@ -60,7 +60,7 @@ final class WatchInbox: Sendable {
         }
     }
 
-    /// Ends a watch. Repeating it is harmless.
+    /// Ends a watch. Idempotent.
     func leave(_ id: Int) {
         guard let watch = state.locked({ $0.open.removeValue(forKey: id) }) else { return }
         post(.leave(id))
@@ -86,7 +86,7 @@ final class WatchInbox: Sendable {
         return state.locked { exchange(&$0.events, with: []) }
     }
 
-    /// Returns whether the watch is ready for its next delivery already. Otherwise a `wait` event follows when it is.
+    /// Returns whether the watch is already ready for its next delivery. Otherwise a `wait` event follows once it is.
     func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
         if delivery.bytes <= WatchShortcut.maximumBytes, let shortcut = state.locked({ $0.open[id]?.shortcut }) {
             guard shortcut.loop.inEventLoop else {

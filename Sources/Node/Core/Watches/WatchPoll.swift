@@ -49,7 +49,7 @@ struct WatchPoll: Sendable {
         return response
     }
 
-    /// The partitions whose positions the node has vouched for, as their leader.
+    /// The partitions whose positions the node has confirmed as their leader.
     func confirmed(by response: Response) -> [Int] {
         let misrouted = Set(response.misrouted)
         return partitions.filter { response.reached[$0.index] != nil && !misrouted.contains($0.partition) }.map(\.index)

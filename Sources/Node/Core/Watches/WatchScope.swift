@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The keys of a watcher or a feed.
+/// The keys that a watcher or a feed covers.
 struct WatchScope: Hashable, Sendable {
     let prefix: [UInt8]
     /// Whether only the key that equals `prefix` matches.

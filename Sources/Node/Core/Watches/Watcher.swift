@@ -4,9 +4,10 @@ import KVTransport
 
 /// One watch: its undelivered changes, and the partitions in which its position differs from its feed's.
 ///
-/// In each partition it is in one of three states. *Attached*, it has the feed's position and needs no state.
-/// *Detached*, because it is new or its queue was full, it ignores the feed and polls the leader itself. *Ahead*, after
-/// such a poll has overtaken the feed, it takes only the feed's later changes.
+/// In each partition, the watcher is in one of three states:
+/// - *Attached*: it has the feed's position and needs no state of its own.
+/// - *Detached*, because it is new or its queue was full: it ignores the feed and polls the leader itself.
+/// - *Ahead*, after such a poll has overtaken the feed: it takes only the feed's later changes.
 final class Watcher {
     /// Everything since the previous delivery.
     struct Delivery: Sendable {
@@ -17,7 +18,7 @@ final class Watcher {
         /// The state after the batches.
         let news: WatchNews
 
-        /// All of it as one report.
+        /// The whole delivery as one report.
         var report: WatchNews {
             var report: WatchNews = news
             report.changes = batches.count == 1 ? batches[0].changes : batches.flatMap(\.changes)
@@ -27,7 +28,8 @@ final class Watcher {
 
     /// A reset waits this long for the remaining partitions, so that the client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
-    /// A feed reaches any real position sooner. Leaders before 0.5.0 repeat a position that they have not checked yet.
+    /// How long a watcher may stay ahead before it detaches. A feed reaches any real position sooner, but leaders
+    /// before 0.5.0 echo a position that they have not checked yet.
     private static let aheadMilliseconds: UInt64 = 5_000
 
     let id: Int
@@ -44,7 +46,8 @@ final class Watcher {
     private var queue: [ChangeBatch] = []
     private var detached: [Int: Version?] = [:]
     private var ahead: [Int: (version: Version, since: UInt64)] = [:]
-    /// Since when a reset is owed, and the position before the missing changes, beyond which no client may resume.
+    /// The time since which a reset is pending, and the position before the missing changes. No client may resume
+    /// beyond that position.
     private var gap: (since: UInt64, cursor: WatchCursor)?
     /// The partitions with missing changes. Their later changes would show a state that never existed, so they are
     /// left to the listing after the reset.
@@ -59,7 +62,7 @@ final class Watcher {
         joinedAt = now
         delivered = start
         partitions = scope.partitions(of: start.versions.count)
-        // Only a poll that follows its arrival proves that a watcher is current, even if it has the feed's position.
+        // Only a poll sent after the watcher joined proves that it is current, even if it has the feed's position.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
             detached[index] = .some(start.versions[index])
         }
@@ -68,7 +71,7 @@ final class Watcher {
     private var isAttached: Bool { detached.isEmpty && ahead.isEmpty }
     private var isBehind: Bool { gap != nil || !detached.isEmpty || !feed.isCurrent(in: partitions) }
 
-    /// Whether it matters to this watcher when its feed becomes current.
+    /// Whether this watcher must be processed again when its feed becomes current.
     var awaitsFeed: Bool { wasBehind || gap != nil || !detached.isEmpty }
 
     private func position(in index: Int) -> Version? {
@@ -114,7 +117,7 @@ final class Watcher {
         enqueue(unseen)
     }
 
-    /// Leaves a batch's changes at the leader, until the queue has space for them.
+    /// Skips a batch by detaching, which leaves its changes on the leader until the queue has space for them.
     func skip(_ batch: ChangeBatch) {
         guard detached.count < partitions.count else { return }
         for change in batch.changes { detach(partition(of: change)) }
@@ -127,7 +130,7 @@ final class Watcher {
 
     // MARK: Catching up
 
-    /// Attaches where the feed has passed this watcher.
+    /// Attaches the watcher in the partitions where the feed has caught up with it.
     func settle(now: UInt64) {
         guard !isAttached else { return }
         for (index, own) in ahead {
@@ -141,7 +144,7 @@ final class Watcher {
         if ahead.isEmpty { ahead = [:] }
     }
 
-    /// The leaders that it needs to poll. It leaves finding them to the feed.
+    /// The leaders that the watcher needs to poll. It relies on the feed to find them.
     var leadersToPoll: [NodeID] { detached.isEmpty ? [] : Set(detached.keys.compactMap { feed.leaders[$0] }).sorted() }
 
     func catchUpPoll(to node: NodeID) -> WatchPoll? {
@@ -152,7 +155,7 @@ final class Watcher {
             partitions: led.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
     }
 
-    /// Returns whether the response was of any use.
+    /// Returns whether the response made any progress.
     func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.Memory, now: UInt64) -> Bool {
         // After a leader change, another poll may have fetched the same changes.
         guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }

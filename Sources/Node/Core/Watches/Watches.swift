@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVTransport
 
-/// The polls that wait at a leader for changes. Each gets one response, and its sender polls again from there, so a
-/// slow watcher uses no memory here.
+/// The polls that are waiting on a leader for changes. Each gets one response, and its sender then polls again from the
+/// new position, so a slow watcher uses no memory here.
 struct Watches {
     /// Enough for all feeds of 50 nodes.
     static let maximum: Int = 16_384
@@ -13,7 +13,7 @@ struct Watches {
     /// Returns the changes of a partition after a version, up to a limit; `nil` when this node has no replica of it.
     typealias Look = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
 
-    /// Includes polls that have got their response since the last sweep.
+    /// Includes polls that have received their response since the last sweep.
     private var waiting: [WaitingWatch] = []
     /// The polls that are new, or are gathering changes.
     private var active: [WaitingWatch] = []
@@ -24,7 +24,7 @@ struct Watches {
     /// Whether a response is due within a few milliseconds.
     var isGathering: Bool { !active.isEmpty }
 
-    /// Also to be called when the partition's leader may have changed.
+    /// Also call this when the partition's leader may have changed.
     mutating func note(changesIn partition: PartitionID) {
         if !waiting.isEmpty { news.insert(partition) }
     }
@@ -35,7 +35,7 @@ struct Watches {
         active.append(watch)
     }
 
-    /// To be called at the end of each turn. Costs nothing without watchers, and little while nothing changes.
+    /// Call at the end of each turn. Costs nothing without watchers, and little while nothing changes.
     mutating func tell(now: UInt64, _ look: Look) {
         guard !waiting.isEmpty else { return }
         let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds
@@ -50,7 +50,7 @@ struct Watches {
         waiting.removeAll(where: \.isFinished)
     }
 
-    /// Ends all polls, as the node stops.
+    /// Ends all polls, because the node is stopping.
     mutating func end() {
         for watch in waiting { watch.fail() }
         self = Watches()
