@@ -23,7 +23,7 @@ struct ClusterView {
     /// The newest heartbeat of each member since this process started.
     let reports: [NodeID: Heartbeat]
     let blockages: [NodeID: NodeMonitor.Blockage]
-    /// Since when each link between live nodes has been missing.
+    /// The time at which each missing link between live nodes was first noticed.
     let missingLinks: [PeerLink: Int]
     /// Present in the view of a `Standby`.
     let vantage: Vantage?
@@ -57,7 +57,7 @@ struct ClusterView {
         state.members.filter { detector.isLive($0.id) && reports[$0.id]?.leftBehind != nil }
     }
 
-    /// The number of partitions that have the node among their members, or among those before a current move.
+    /// The number of partitions that have the node as a member, or as a previous member during a move.
     func holding(_ node: NodeID) -> Int { clusterMap?.partitions.count { $0.contains(node) } ?? 0 }
 
     func currentMap() throws(ControllerError) -> ClusterMap {
@@ -68,7 +68,8 @@ struct ClusterView {
         return map
     }
 
-    /// Whether the nodes of a zone count as one. Below that level, a controller that ignores this could take over.
+    /// Whether the nodes of a zone count as one node. This requires `ClusterLevel.zoneIsolation`, because below that
+    /// level a controller that ignores the setting could take over.
     var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
 
     /// How many replicas of one partition these nodes can hold.
@@ -76,7 +77,7 @@ struct ClusterView {
         isolatesZones ? ZoneIsolation.count(nodes.map(\.zone)) : nodes.count
     }
 
-    /// Members in the order of the configuration file; names that it lacks follow in order of number.
+    /// The members in the order of the configuration file, followed by the unlisted ones in order of ID.
     var orderedMembers: [NodeRecord] {
         let rank = Dictionary(settings.nodes.enumerated().map { ($1, $0) }) { first, _ in first }
         return state.members.sorted {
@@ -84,7 +85,7 @@ struct ClusterView {
         }
     }
 
-    /// The leader of highest ballot of each partition, from the newest heartbeats of live members. O(partitions).
+    /// Each partition's leader with the highest ballot, from the newest heartbeats of live members. O(partitions).
     func leaders() -> [LeaderReport?] {
         guard let map = clusterMap else { return [] }
         var leaders = [LeaderReport?](repeating: nil, count: map.partitions.count)
@@ -101,8 +102,8 @@ struct ClusterView {
         return leaders
     }
 
-    /// Whether the node's data is of another cluster. Without a map it holds nothing. Programs of level 5 are not asked
-    /// to prove that, because they would delete their data.
+    /// Whether the node's data belongs to another cluster. A node without a map has no data, so it is not foreign. This
+    /// exception does not apply to binaries of cluster level 5, because they would delete their data.
     func isForeign(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
@@ -110,7 +111,7 @@ struct ClusterView {
 
     // MARK: Partial failures
 
-    /// The limit of conditions taken from one heartbeat.
+    /// The maximum number of conditions taken from one heartbeat.
     private static let maximumConditions = 16
 
     private static let isolation = NodeCondition(.isolated, "isolated from all its peers: check its network")
@@ -147,21 +148,22 @@ struct ClusterView {
         return now - blockage.at < max(3_000, settings.failAfterMilliseconds) ? blockage.condition : nil
     }
 
-    /// Whether a node is up but limited, for instance by a full disk. It keeps its replicas, because copies elsewhere
-    /// would fill disks that may be as full, and gets no more.
+    /// Whether a node is up but degraded, for example by a full disk. It receives no new replicas. It keeps its
+    /// existing ones, because re-replicating them would fill other disks that may be just as full.
     func isDegraded(_ node: NodeID) -> Bool {
         guard let health = reports[node]?.health else { return false }
         return health.ok && !healthReasons(of: node).isEmpty
     }
 
-    /// Whether a link between live nodes has been missing for so long that neither of them has just started, or has
-    /// ended but still counts as live.
+    /// Whether a link between live nodes has been missing for long enough to rule out two other causes: a node that has
+    /// just started, and a node that has exited but still counts as live.
     func isLinkLost(from node: NodeID, to other: NodeID) -> Bool {
         guard let since = missingLinks[PeerLink(from: node, to: other)] else { return false }
         return now - since >= settings.failAfterMilliseconds + 2 * settings.heartbeatMilliseconds
     }
 
-    /// Whether a live node has no working link to any other and leads nothing, so that it can serve no request.
+    /// Whether a live node has no working link to any other live node and leads no partition, so that it cannot serve
+    /// requests.
     func isCutOff(_ node: NodeID) -> Bool {
         guard !missingLinks.isEmpty, reports[node]?.leading.isEmpty == true else { return false }
         let others = state.members.map(\.id).filter { $0 != node && detector.isLive($0) }
@@ -173,13 +175,15 @@ struct ClusterView {
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
-    /// The live nodes whose link to this one keeps breaking. Both ends must say so, which a restarted node does not.
+    /// The live nodes whose link to this node keeps breaking. Both ends must report that, and a restarted node does
+    /// not.
     func unstablePeers(of node: NodeID) -> [NodeID] {
         guard let peers = reports[node]?.unstable, detector.isLive(node) else { return [] }
         return peers.filter { detector.isLive($0) && reports[$0]?.unstable?.contains(node) == true }
     }
 
-    /// Live nodes that resolve this one's name but can't reach its peer address, which it can't notice by itself.
+    /// The live nodes that resolve this node's name but cannot reach its peer address. The node cannot detect this
+    /// itself.
     func missedBy(_ node: NodeID) -> [NodeID]? {
         let missing = lostLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }
         return missing.isEmpty ? nil : missing.map(\.from)

@@ -2,10 +2,10 @@ package import KVDocuments
 public import KVProtocols
 public import Logging
 
-/// Keeps the cluster map: receives heartbeats, detects failures, plans moves, and records events.
+/// Maintains the cluster map: receives heartbeats, detects failures, plans moves, and records events.
 ///
-/// It is never in the path of a client's read or write to a node. Every new map is durable before it is published. Runs
-/// on a queue of its own, because its backend blocks.
+/// The controller is never in the path of a client's read or write to a node. Every new map is durable before it is
+/// published. The actor runs on a dedicated queue, because its backend blocks.
 public actor Controller {
     private let core: ControllerCore
     private let clock: ControllerClock
@@ -17,11 +17,11 @@ public actor Controller {
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-    /// Loads the state that an earlier process stored in `backend`, or creates a cluster with a random number. The
-    /// caller closes the backend, after `flush`.
+    /// Loads the state that an earlier process stored in `backend`, or creates a cluster with a random ID. The caller
+    /// must close the backend, after calling `flush`.
     ///
     /// Blocks on the backend.
-    /// - Throws: `StorageError` when the state can't be read, is damaged, of a newer format, or can't be stored.
+    /// - Throws: `StorageError` if the state cannot be read, is corrupt, has a newer format, or cannot be stored.
     public init(
         settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock = .system
     ) throws(StorageError) {
@@ -64,10 +64,10 @@ public actor Controller {
     /// The newest published map; `nil` before the first one.
     public var clusterMap: ClusterMap? { core.clusterMap }
 
-    /// The same, without waiting for the controller's queue.
+    /// Like `clusterMap`, but does not wait for the controller's queue.
     nonisolated package var publishedMap: ClusterMap? { published.value }
 
-    /// The number drawn when the cluster was created.
+    /// The random ID that the cluster received when it was created.
     public var cluster: UInt64 { core.cluster }
 
     /// Calls `tick` every 100 ms until the task is cancelled, then stores the remaining changes.
@@ -83,24 +83,25 @@ public actor Controller {
         flush()
     }
 
-    /// To be called when the process was told to stop: nodes that can't reach it any more must not count as lost.
+    /// Stops the ticks of `run`. Call it when the process begins to shut down, so that nodes that can no longer reach
+    /// it are not counted as failed.
     public func stopJudging() { isStopping = true }
 
-    /// Lets time pass: judges the nodes, creates the first map, plans and publishes, and stores pending changes. Blocks
-    /// on the backend when there is something to store.
+    /// Performs the periodic work: detects failed nodes, creates the first map, plans and publishes moves, and stores
+    /// pending changes. Blocks on the backend when there is something to store.
     public func tick(nowMilliseconds now: Int) { core.tick(nowMilliseconds: now) }
 
-    /// Stores all pending changes. A failure is logged: it loses only the newest events, and the newest boot counters
-    /// and positions, which the next heartbeats bring again.
+    /// Stores all pending changes. A failure is only logged. It loses just the newest events, and the newest boot
+    /// counters and journal positions, which the next heartbeats report again.
     public func flush() { core.flush() }
 
     /// Records a node's heartbeat and replies with the node's identity and, if it is newer than the node's, the map.
     ///
-    /// A new identity is only an offer. It counts once the node has sent a heartbeat under it, so that a late request
-    /// from a process that has ended changes nothing. Blocks on the backend when an identity or an address is new, and
-    /// when a move has ended.
+    /// A new identity is only an offer. It takes effect once the node has sent a heartbeat with it, so a late request
+    /// from a process that has exited changes nothing. Blocks on the backend when an identity or an address is new, and
+    /// when a move has finished.
     /// - Throws: `ControllerError`: `.notReady` while it is unclear which of two processes is the node, or
-    ///   `.unavailable`; the node then continues as if the controller were down, and asks again.
+    ///   `.unavailable`. The node then continues as if the controller were down, and retries.
     public func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         try core.heartbeat(heartbeat)
     }
@@ -108,8 +109,8 @@ public actor Controller {
     /// Records why the controller can't reload its token file, for the cluster's health; `nil` when it can.
     public func note(tokenError error: String?) { core.note(tokenError: error) }
 
-    /// Records whether the disk under the controller's folder is full. The state is still stored then, in reserved
-    /// space, and people are notified while it lasts.
+    /// Records whether the disk that holds the controller's data directory is full. While it is, the state is stored in
+    /// reserved space, and the problem is reported to operators.
     public func note(diskIsFull isFull: Bool) { core.note(diskIsFull: isFull) }
 
     /// Records the notes about the controller's own machine. See `Heartbeat.notes`.
@@ -117,70 +118,72 @@ public actor Controller {
 
     // MARK: Operations
 
-    /// Begins to move all replicas of a node elsewhere; it goes on serving until each has moved. Repeating it is
-    /// harmless. The new map is durable on return.
-    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when fewer nodes would remain than a replica set needs,
+    /// Starts moving all replicas of a node to other nodes. The node serves each replica until it has moved. Repeating
+    /// the call is harmless. The new map is durable on return.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if fewer nodes would remain than a replica set needs,
     ///   `.notReady` before the first map, `.unavailable`.
     public func drain(_ name: String) throws(ControllerError) { try core.drain(name) }
 
-    /// Stops draining a node, which keeps its remaining replicas; others come back by rebalancing.
-    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when the node isn't draining, `.unavailable`.
+    /// Cancels a drain. The node keeps its remaining replicas, and receives more through rebalancing.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if the node is not draining, `.unavailable`.
     public func undrain(_ name: String) throws(ControllerError) { try core.undrain(name) }
 
-    /// Drains a node, without waiting for it if it is down, and forgets it when it holds nothing. Its data folder
-    /// can't join again; an emptied one can.
-    /// - Throws: as `drain`.
+    /// Drains a node, and removes it from the cluster once it has no replicas. The drain does not wait for a node that
+    /// is down. A removed node cannot rejoin with its data. It can return as an empty node after a new invitation.
+    /// - Throws: the same errors as `drain`.
     public func remove(_ name: String) throws(ControllerError) { try core.remove(name) }
 
     package func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
         try core.remove(name, afterStop: afterStop)
     }
 
-    /// Records a person's statement that nodes lost at once will not return soon: their replicas are to be replaced, as
-    /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
-    /// restart.
+    /// Records an operator's confirmation that the nodes that failed together will not return soon. Their replicas are
+    /// then rebuilt in the partitions that still have a quorum. These nodes raise no further alarm until they have been
+    /// up again, even if the controller restarts.
     /// - Returns: the names of those nodes.
-    /// - Throws: `ControllerError.conflict` when there is no such alarm.
+    /// - Throws: `ControllerError.conflict` if there is no such alarm.
     @discardableResult
     public func acknowledgeAlarm() throws(ControllerError) -> [String] { try core.acknowledgeAlarm() }
 
-    /// Makes this the policy of the cluster, whatever its configuration file says. Partitions change to it one after
-    /// the other and go on serving. The policy is durable on return.
-    /// - Throws: `ControllerError`: `.conflict` when there are fewer nodes than replicas, or while an upgrade is
+    /// Sets the cluster's replication policy, overriding the configuration file. The partitions switch to it one by one
+    /// while they continue to serve. The policy is durable on return.
+    /// - Throws: `ControllerError`: `.conflict` if there are fewer nodes than replicas, or while an upgrade is
     ///   unfinished; `.notReady` before the first map; `.unavailable`.
     public func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try core.setPolicy(policy) }
 
-    /// Raises the cluster's level: from then on the cluster refuses programs of the old release, and these refuse its
-    /// data folders. Repeating it is harmless. The new map is durable on return.
-    /// - Throws: `ControllerError`: `.conflict` while a member has not reported that it knows the level, `.notReady`
+    /// Raises the cluster level. From then on, the cluster rejects binaries of the old release, and those binaries
+    /// reject its data directories. Repeating the call is harmless. The new map is durable on return.
+    /// - Throws: `ControllerError`: `.conflict` while a member has not reported that it supports the level, `.notReady`
     ///   before the first map, `.unavailable`.
     public func finishUpgrade() throws(ControllerError) { try core.finishUpgrade() }
 
-    /// Hands this node's leadership to other nodes, until it is restarted or ten minutes have passed, so that it can be
-    /// stopped without a failed request. A repeated call after that is done also sends the node's clients away, unless
-    /// its program does so by itself.
-    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when some partitions can't be used without it,
-    ///   `.notReady`.
+    /// Transfers leadership away from the node, so that it can be stopped without failing requests. This lasts until
+    /// the node restarts or ten minutes have passed. Repeating the call after the transfer also makes the node's
+    /// clients switch to other nodes, unless the node's release does that automatically.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
+    ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
 
     /// Like `handOver`. Returns `false` for a repeated request.
     package func transferLeadership(from name: String) throws(ControllerError) -> Bool { try core.handOver(name) }
 
-    /// Asks the node to compact its backend, in the reply to its next heartbeat. The request is not stored.
-    /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, busy with a change, or too old.
+    /// Requests that the node compact its backend. The request is sent in the reply to its next heartbeat, and is not
+    /// stored.
+    /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, is already changing its backend,
+    ///   or runs too old a release.
     @discardableResult
     package func compact(_ name: String) throws(ControllerError) -> Bool { try core.compact(name) }
 
-    /// The names of the metadata in which a separate controller keeps its state.
+    /// The names of the metadata entries in which a separate controller stores its state.
     package static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
         try ControllerStore.metadataNames(in: backend)
     }
 
-    /// Asks all nodes what they hold and, unless it is a rehearsal, continues from there with a map newer than any node
-    /// knows. Takes a few heartbeats, and some seconds more when nodes are silent. An interrupted recovery has changed
-    /// nothing but the nodes' fences, and can be repeated.
-    /// - Throws: `ControllerError`: `.conflict` when no recovery is needed, a node runs an old program, or data may be
-    ///   lost and nobody has accepted that; `.unknownNode`; `.unavailable`.
+    /// Collects the state of all nodes and, unless the request is a dry run, continues the cluster from that state,
+    /// with a map that is newer than any node's. This takes a few heartbeats, and a few more seconds if nodes do not
+    /// respond. An interrupted recovery has changed only the nodes' fences, and can be repeated.
+    /// - Throws: `ControllerError`: `.conflict` if no recovery is needed, a node runs an old release, or data may be
+    ///   lost and the operator has not accepted that; `.unknownNode`; `.unavailable`.
     package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
         try core.beginRecovery(request)
         while true {
@@ -231,10 +234,10 @@ public actor Controller {
 
     // MARK: Documents
 
-    /// The state of the cluster in one word, with reasons. O(partitions).
+    /// The cluster's health status, with reasons. O(partitions).
     package func health() -> HealthDocument { core.health() }
 
-    /// What the web page shows, all of the same moment. O(partitions).
+    /// A consistent snapshot of the state that the web console shows. O(partitions).
     package func snapshot() -> StateDocument { core.snapshot() }
 
     package func nodes() -> NodesDocument { core.nodesReport.nodes() }
@@ -251,11 +254,11 @@ public actor Controller {
 
     package func reachableNodes() -> [NodeEndpoint] { core.reachableNodes() }
 
-    /// The names of live nodes that clients should avoid while there are others: nodes that were told to stop, that
-    /// are in a minority, whose disk hangs, or whose heartbeat is late. O(nodes²).
+    /// The names of live nodes that clients should avoid if other nodes are available: nodes that are stopping, are in
+    /// a minority, have a stalled disk, or are late with their heartbeat. O(nodes²).
     public func doubtfulNodes() -> Set<String> { core.isRetired ? [] : RoutingReport(view: core.view).doubtfulNodes() }
 
-    /// Up to `limit` events (at most 1,000) with numbers above `after`, or the newest ones; oldest first.
+    /// Up to `limit` events (at most 1,000) with IDs above `after`, oldest first. Without `after`, the newest events.
     package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
         core.events(after: after, limit: limit)
     }
@@ -268,14 +271,14 @@ public actor Controller {
 
     package func policy() throws(ControllerError) -> PolicyDocument { try core.policy() }
 
-    /// The effect of `setPolicy`, whose errors it shares. Changes nothing.
+    /// Predicts the effect of `setPolicy`, and throws the same errors. Changes nothing.
     package func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
         try core.plan(for: policy)
     }
 
     package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
 
-    /// Why the node can't start again with an empty folder; `nil` when it can. O(partitions).
+    /// Why the node cannot restart with a wiped data directory; `nil` if it can. O(partitions).
     package func obstacle(toSparing name: String) -> String? { core.obstacle(toSparing: name) }
 
     /// For tests; see `ControllerCore.checkInvariants`.

@@ -3,9 +3,9 @@ import KVSystem
 
 /// The controller's source of time; tests pass their own.
 public struct ControllerClock: Sendable {
-    /// Milliseconds since some fixed moment; never goes back.
+    /// Milliseconds since an arbitrary fixed time. Never decreases.
     public var monotonic: @Sendable () -> Int
-    /// Milliseconds since 1970; only for people to read.
+    /// Milliseconds since 1970, for human-readable times.
     public var wall: @Sendable () -> Int
 
     public init(monotonic: @escaping @Sendable () -> Int, wall: @escaping @Sendable () -> Int) {
@@ -18,7 +18,7 @@ public struct ControllerClock: Sendable {
         monotonic: { Int(Clocks.monotonicMilliseconds()) },
         wall: { Int(Clocks.wallMilliseconds()) })
 
-    /// `2026-01-31T12:34:56.789Z`; the year has four digits up to 9999.
+    /// Formats a time like `2026-01-31T12:34:56.789Z`. The year has four digits up to 9999.
     package static func text(ofWall milliseconds: Int) -> String {
         let (seconds, fraction) = max(0, milliseconds).quotientAndRemainder(dividingBy: 1000)
         // The fraction is formatted separately because a floating-point date can be off by a millisecond.

@@ -6,13 +6,13 @@ package import Logging
 /// The controller's decision logic. Synchronous and deterministic: the same calls, clock readings and random numbers
 /// give the same results. Not thread-safe. `Controller` documents the operations.
 package final class ControllerCore {
-    /// The interval of heartbeats while partitions move, because each step waits for one. With small partitions that is
-    /// most of the time of a move.
+    /// The heartbeat interval while partitions are moving. It is short because each step of a move waits for a
+    /// heartbeat, and with small partitions those waits take most of the time.
     private static let movingHeartbeatMilliseconds = 100
 
     private let clock: ControllerClock
     private var random: any RandomNumberGenerator
-    /// Distinguishes this process from any other controller that answers nodes.
+    /// Distinguishes this process from any other controller that responds to heartbeats.
     private let number: UInt64
 
     private let store: StateStore
@@ -98,7 +98,7 @@ package final class ControllerCore {
         let rejection: HeartbeatReply? = try gatekeeper.screen(heartbeat, as: standing, now: now)
         if rejection == nil { standing = .member }
         var reply = rejection ?? replyToMember(heartbeat, now: now)
-        // Without a map, only the configuration tells whose tokens `kv recover` may accept.
+        // Without a map, only the configuration determines whose tokens `kv recover` may accept.
         if reply.verdict == .welcome, reply.isRelay != true,
             standing.permits(clusterMap == nil ? .testify : .participate)
         {
@@ -157,7 +157,7 @@ package final class ControllerCore {
     private func watchPartitions(now: Int) {
         let (view, leaders): (ClusterView, [LeaderReport?]) = (view, view.leaders())
         let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
-        // An outdated map says nothing about which keys are available.
+        // An outdated map does not show which keys are available.
         if !store.isReadOnly { outages.step(health, now: now, events: store.events) }
         verdictMemory.step(view, leaders: leaders, health: health, now: now)
     }
@@ -177,7 +177,7 @@ package final class ControllerCore {
         tracker.followWork(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
     }
 
-    /// Ends completed tasks and reports the progress of others.
+    /// Finishes completed tasks and reports the progress of the remaining ones.
     private func followUp(now: Int) {
         guard let map = clusterMap else { return }
         tracker.endRepairs(map, now: now)
@@ -200,7 +200,8 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
-        // The removal would end the contact through which the other continuation knows of this one.
+        // Removing the node would stop the contact through which the other continuation of the cluster learns of this
+        // one.
         guard !view.isAwaited(name) || !gatekeeper.intruders.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,
@@ -321,7 +322,7 @@ package final class ControllerCore {
     package func obstacle(toSparing name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
-            // The verdict does not show this while it is degraded.
+            // The health status does not show this while the cluster is degraded.
             ?? (plannedChanges.isStarting(Assessment(view, plannedChanges)) ? "the controller has just started" : nil)
     }
 

@@ -1,12 +1,12 @@
-/// Why the controller refused a request.
+/// Why the controller rejected a request.
 public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Stable names: they appear in problem documents.
+    /// Error codes. They appear in problem documents, so their names are stable.
     public enum Code: String, Hashable, Sendable, CaseIterable {
         /// No node of that name (404).
         case unknownNode = "unknown_node"
         /// The change would leave too few nodes, or contradicts one in progress (409).
         case conflict
-        /// Ask again soon (503): no map yet, or it is not yet clear which of two processes is the node.
+        /// Retry soon (503): there is no map yet, or it is not yet clear which of two processes is the node.
         case notReady = "not_ready"
         /// The controller's own state can't be stored or trusted (503); nothing was changed.
         case unavailable
@@ -14,7 +14,7 @@ public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertibl
         case notActive = "not_active"
         /// The change may or may not have been committed (504).
         case outcomeUnknown = "unknown"
-        /// The text is no key (400); nodes use the same word.
+        /// The text is not a valid key (400). Nodes use the same code.
         case badKey = "bad_key"
     }
 

@@ -1,28 +1,29 @@
 public import KVProtocols
 
-/// The part of the configuration file about the cluster on which the controller acts.
+/// The cluster settings from the configuration file that the controller uses.
 public struct ControllerSettings: Hashable, Sendable {
-    /// The cluster's name; free text for people.
+    /// The cluster's display name, which is free text.
     public var cluster: String
-    /// A power of two from 1 to 16384. It applies when the cluster is created; later the stored number counts.
+    /// The number of partitions: a power of two from 1 to 16384. It applies when the cluster is created. Afterwards,
+    /// the stored number takes precedence.
     public var partitions: Int
-    /// It applies when the cluster is created; later the stored policy counts.
+    /// The replication policy with which the cluster is created. Afterwards, the stored policy takes precedence.
     public var policy: ReplicationPolicy
-    /// The names of the nodes in the order in which the first map places them. Empty: any name may join.
+    /// The names of the nodes, in the order in which the first map places them. If it is empty, any name may join.
     public var nodes: [String]
     /// The URLs for clients by node name, where they differ from the advertised address.
     package var publicURLs: [String: String] = [:]
     /// How often nodes send a heartbeat.
     public var heartbeatMilliseconds: Int
-    /// Silence after which a node is down.
+    /// The time without a heartbeat after which a node counts as down.
     public var failAfterMilliseconds: Int
-    /// How long a node is down before its replicas go to others.
+    /// How long a node must be down before its replicas are rebuilt on other nodes.
     public var replaceAfterMilliseconds: Int
     /// How long the first map waits for configured nodes that are missing.
     public var bootstrapWaitMilliseconds: Int
-    /// How many partitions may be in the middle of a move at once.
+    /// The maximum number of partitions that move concurrently.
     public var movesInFlight: Int
-    /// The maximum number of those moves in which one node receives a copy, and in which it sends them.
+    /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
     public var movesPerNode: Int
     /// The configuration that joining nodes start from. The controller does not interpret it.
     package var joinTemplate = ""
@@ -30,14 +31,14 @@ public struct ControllerSettings: Hashable, Sendable {
     package var allowsBootstrap: Bool = true
     /// Whether the data directory is known to belong to an existing cluster, so that not even `kv bootstrap` applies.
     package var expectsCluster = false
-    /// Whether other machines can reach the nodes, which tells a production cluster from a local one.
+    /// Whether other machines can reach the nodes, which distinguishes a production cluster from a local one.
     package var isNetworked = false
-    /// For the URLs in advice.
+    /// Whether the URLs in advice use `https`.
     package var isSecured = false
     /// The `host:port` of the separate controller, or else of the first node's control port.
     package var firstControlAddress = ""
-    /// Whether no other cluster can have had these nodes, as in a test on ports that were just reserved. The founder
-    /// then need not wait for the heartbeats of one.
+    /// Whether these nodes cannot have belonged to an earlier cluster, as in a test on ports that were just reserved.
+    /// The founder then need not wait for such a cluster's heartbeats.
     package var hasNoPredecessor = false
     /// See `ClusterView.isolatesZones`.
     package var isolatesZones: Bool = false
@@ -61,11 +62,11 @@ public struct ControllerSettings: Hashable, Sendable {
         self.movesPerNode = movesPerNode
     }
 
-    /// The maximum number of different nodes in the registry, which bounds it against any number of claimants.
+    /// The maximum number of distinct nodes in the registry. It bounds the registry however many processes try to join.
     static let maximumNodes = 256
 }
 
-/// Where a controller runs, and for what.
+/// Where a controller runs, and for what purpose.
 enum ControllerMode: Hashable, Sendable {
     /// In its own process, with its state in a data directory.
     case separate

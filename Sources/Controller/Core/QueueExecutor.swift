@@ -3,7 +3,7 @@ import Synchronization
 
 /// Runs an actor on a dispatch queue, so that its blocking calls don't hold up the threads that all tasks share.
 final class QueueExecutor: SerialExecutor {
-    /// After this long, the sender of a heartbeat has given up.
+    /// The time after which the sender of a heartbeat has timed out.
     static let patienceMilliseconds: UInt64 = 2_000
 
     private let queue: DispatchQueue

@@ -45,13 +45,13 @@ package enum Wording {
         return text.count <= 32 ? text : "\(text.prefix(23))~\(String(CRC32C.checksum(Array(text.utf8)), radix: 16))"
     }
 
-    /// The text as one word of a POSIX shell.
+    /// Quotes the text, if necessary, as one word of a POSIX shell.
     package static func shellWord(_ text: String) -> String {
         let isPlain: Bool = text.unicodeScalars.allSatisfy {
             $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_./:,@%+=".unicodeScalars.contains($0))
         }
         guard !isPlain || text.isEmpty else { return text }
-        // Scalars are compared, because a quote can combine with the next one into a character.
+        // Compare scalars, because a quote can combine with the next scalar into one character.
         return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
     }
 

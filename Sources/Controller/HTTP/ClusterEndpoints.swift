@@ -21,7 +21,7 @@ struct ClusterEndpoints {
                 "\(origin) is running but cannot reach the controller, so this status came through a peer. Check the "
                 + "link from \(origin) to \(health.active ?? "the controller")"
             health.notes = [note] + (health.notes ?? [])
-            // These steps assume that it is down.
+            // Omit the steps for `origin`, because they assume that it is down.
             let advice: [AdviceDocument] = (health.advice ?? []).filter { !$0.nodes.contains(origin) }
             health.advice = advice.isEmpty ? nil : advice
         }
@@ -72,7 +72,7 @@ struct ClusterEndpoints {
         return try JSON.response(RetirementDocument())
     }
 
-    /// GET reports what a recovery would do; POST carries it out.
+    /// GET returns the plan of a recovery; POST applies it.
     func recover(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)
         let query = try QueryParameters(
@@ -149,7 +149,8 @@ struct ClusterEndpoints {
     }
 
     private static func policy(_ body: PolicyDocument.Wanted) throws -> ReplicationPolicy {
-        // The limit is far above what a policy allows, so that halving and adding can't overflow.
+        // This limit is far above any valid policy. It only ensures that the arithmetic on these numbers cannot
+        // overflow.
         guard [body.replicas, body.writeQuorum ?? 1, body.readQuorum ?? 1].allSatisfy({ 0...1000 ~= $0 }) else {
             throw Problem.badRequest("bad_policy", "replicas and quorums must be integers from 1 to 9")
         }

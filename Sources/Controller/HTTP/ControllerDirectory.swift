@@ -2,8 +2,8 @@ package import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Where a node looks for the controller. Addresses are `host:port`. They are only hints: a process that is not the
-/// active controller rejects the request.
+/// The addresses at which a node looks for the controller, as `host:port`. They are only hints: a process that is not
+/// the active controller rejects the request.
 package final class ControllerDirectory: Sendable {
     /// Long enough for an election after the controller's node has hung.
     static let takeoverTime = Duration.seconds(4)
@@ -17,13 +17,13 @@ package final class ControllerDirectory: Sendable {
     private struct State {
         var system: (any SystemPartition)?
         var leader: String?
-        /// The more recent of a new leader and the last process that handled a heartbeat.
+        /// The address of a new leader or of the last process that handled a heartbeat, whichever is more recent.
         var latest: String?
-        /// The last joined node that sent a heartbeat here. A wiped node has no other way to learn its address.
+        /// The address of the last joined node that sent a heartbeat here. A wiped node has no other way to learn it.
         var sender: String?
         var member: (address: String, at: ContinuousClock.Instant)?
-        /// Unknown nodes that claim to run the controller: the start of each name's newest certificate, and its last
-        /// heartbeat.
+        /// Unknown nodes that claim to run the controller: for each name, the start date of its newest certificate, and
+        /// the time of its last heartbeat.
         var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var named: String?
@@ -40,7 +40,7 @@ package final class ControllerDirectory: Sendable {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - configured: the control ports in the configuration. The first one founds a new cluster.
+    ///   - configured: the control ports in the configuration. The node of the first one creates a new cluster.
     ///   - names: the control port of each node in the configuration file.
     package init(
         own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
@@ -49,7 +49,7 @@ package final class ControllerDirectory: Sendable {
         (self.own, self.separate, self.configured, self.heartbeat) = (own, separate, configured, heartbeat)
     }
 
-    /// The node is created after its controller link, which needs this directory.
+    /// This is a separate step, because the node is created after its controller link, which needs this directory.
     package func attach(_ system: any SystemPartition) { state.locked { $0.system = system } }
 
     package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }
@@ -125,17 +125,17 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    /// The unknown nodes that tell this node, which has no map, that they run the controller.
+    /// The unknown nodes that have recently claimed to run the controller, while this node has no map.
     var claimants: [String] {
         state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTime }.keys.sorted() }
     }
 
-    /// The control address of a trusted node that has recently shown this node, which has none, that it has a map.
+    /// The control address of a trusted node that has recently reported having a map, while this node has none.
     var member: String? {
         state.locked { $0.member.flatMap { .now < $0.at + heartbeat + Self.takeoverTime ? $0.address : nil } }
     }
 
-    /// Believes this node from now on. Returns whether that is new.
+    /// Trusts the named node from now on. Returns `false` if it was already trusted.
     func trust(_ name: String) -> Bool { state.locked { exchange(&$0.named, with: name) != name } }
 
     package func noteFailedSearch() { state.locked { ($0.latest, $0.isSearching) = (nil, true) } }

@@ -5,9 +5,9 @@ internal import KVController
 internal import KVHTTP
 internal import NIOCore
 
-/// Takes a request to the active controller, and holds it back during a takeover. A change is resent only if it
-/// certainly had no effect. A read that cannot reach the controller is tried through peers. If that fails too, the
-/// local endpoint responds from this node's own knowledge.
+/// Forwards a request to the active controller, and delays it during a takeover. A change is resent only if it
+/// certainly had no effect. A read that cannot reach the controller is retried through peers. If that fails too, the
+/// local endpoint responds from this node's own view.
 struct ControllerForwarder: Sendable {
     typealias Endpoint = @Sendable (RequestContext) async throws -> Response
 
@@ -51,7 +51,8 @@ struct ControllerForwarder: Sendable {
             }
             guard service.expectsController, ContinuousClock.now < deadline else {
                 if let response = try await relay(request, from: location) { return response }
-                // A stream must end if there is an address to retry, so it is tied to having none.
+                // A local stream must close as soon as there is an address to retry, so it lasts only while the
+                // location is `.unknown`.
                 return ending(try await local(request), onLeaving: .unknown)
             }
             try await Task.sleep(for: Self.pollInterval)
@@ -59,7 +60,7 @@ struct ControllerForwarder: Sendable {
     }
 
     /// Clients probe an address before key operations, which must not wait for a controller. They get this node's own
-    /// map and health, which also shows whether it has lost its peers.
+    /// map and health, which also shows whether it is cut off from its peers.
     private func probe(_ request: RequestContext, _ local: Endpoint) async throws -> Response? {
         guard request.headers.contains(where: { $0.name.canonicalName == ServerHealth.probeHeader }) else { return nil }
         switch await service.location() {
@@ -112,7 +113,7 @@ struct ControllerForwarder: Sendable {
 
     /// Sends a read through a few peers, and returns the first response from a controller.
     private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
-        // A plan would take this node for failed, and concurrent plans block each other.
+        // A recovery plan is not relayed: it would count this node as failed, and concurrent plans block each other.
         guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else {
             return nil
         }
@@ -133,7 +134,7 @@ struct ControllerForwarder: Sendable {
         return try NodeCall(request, body, forControllerWith: mark) { await service.location() != location }
     }
 
-    /// Abandons a read as soon as another controller is known, because a hung one accepts connections.
+    /// Abandons a read as soon as another controller is known, because a hung controller still accepts connections.
     private func send(_ call: NodeCall, to address: String, until deadline: ContinuousClock.Instant?) async throws
         -> Response?
     {

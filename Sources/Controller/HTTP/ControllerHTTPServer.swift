@@ -8,8 +8,8 @@ package import Logging
 package import NIOCore
 public import ServiceLifecycle
 
-/// The HTTP interface of the controller: the state of the cluster, operations on nodes, heartbeats, the web page, and
-/// clients' requests forwarded to nodes.
+/// The controller's HTTP API: the state of the cluster, operations on nodes, heartbeats, the web console, and client
+/// requests that are forwarded to nodes.
 ///
 /// HTTP/1.1 only.
 public struct ControllerHTTPServer: Service {
@@ -26,14 +26,14 @@ public struct ControllerHTTPServer: Service {
     private let onBound: @Sendable (Int) async -> Void
 
     /// - Parameters:
-    ///   - port: 0 takes any free port.
-    ///   - hosts: the names by which clients may call this server.
-    ///   - security: clients' access rights, and the credentials for requests to nodes.
+    ///   - port: 0 selects any free port.
+    ///   - hosts: the host names by which clients may address this server.
+    ///   - security: the clients' permissions, and the credentials for requests to nodes.
     ///   - maximumBodyLength: the limit for a forwarded request's body, in bytes. The body is held in memory so that it
-    ///     can be sent to another node when the first can't be reached. Nodes have their own, exact limits.
+    ///     can be sent to another node if the first is unreachable. Nodes enforce their own, exact limits.
     ///   - maximumRedisValueLength: replaces that limit, if it is higher, for a put of a Redis record.
-    ///   - maximumStreams: how many streams of events may be open at once, including forwarded ones.
-    ///   - onBound: called once with the port, when the server listens and before it answers.
+    ///   - maximumStreams: the maximum number of concurrent event streams, including forwarded ones.
+    ///   - onBound: called once with the port, after the server starts listening and before it handles a request.
     package init(
         service: any ControllerService, host: String, port: Int, limits: HTTPServerLimits = HTTPServerLimits(),
         hosts: AcceptedHosts = AcceptedHosts(), security: ServerSecurity = .none, maximumBodyLength: Int = 8 << 20,
@@ -53,9 +53,9 @@ public struct ControllerHTTPServer: Service {
         self.onBound = onBound
     }
 
-    /// Serves until graceful shutdown, which finishes the requests in progress and ends event streams, or until
-    /// cancelled.
-    /// - Throws: `HTTPServerError` when the server can't listen on the address.
+    /// Serves until a graceful shutdown, which finishes the requests in progress and closes event streams, or until the
+    /// task is cancelled.
+    /// - Throws: `HTTPServerError` if the server cannot listen on the address.
     public func run() async throws {
         let streams = EventStreams(limit: maximumStreams)
         let caller = NodeCaller(eventLoopGroup, security, streams: streams)

@@ -25,7 +25,7 @@ extension Routes {
             passedOn("/backup", .single), passedOn("/backup/page", .single),
             passedOn("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
             passedOn("/restore/floor", .single, inputs: [.post: []]),
-            // Nodes check the rights for each operation.
+            // Nodes check the permissions for each operation.
             passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
             passedOn("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),
             Route(

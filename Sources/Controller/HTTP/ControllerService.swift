@@ -2,8 +2,8 @@ package import KVController
 package import KVDocuments
 package import KVProtocols
 
-/// The functions of a controller that the HTTP interface needs. `Controller` implements them; tests have other
-/// implementations. Safe from any thread.
+/// The controller functions that the HTTP API needs. `Controller` implements them, and tests have other
+/// implementations. Thread-safe.
 ///
 /// All errors are of type `ControllerError`.
 package protocol ControllerService: Sendable {
@@ -12,7 +12,7 @@ package protocol ControllerService: Sendable {
     var expectsController: Bool { get }
     /// Describes the cluster while the controller in this process is blocked.
     var standby: StandbyController? { get }
-    /// This node's name, and the control ports of peers that may reach a controller which it cannot.
+    /// This node's name, and the control ports of peers that may be able to reach the controller when this node cannot.
     var relays: (origin: String, peers: [NodeEndpoint])? { get }
     /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
     func unreadiness() async -> String?
@@ -20,10 +20,10 @@ package protocol ControllerService: Sendable {
     var rolloutObstacle: String? { get }
     /// Lets this process create the cluster despite `allow_bootstrap`. Call it only while there is no cluster ID.
     func bootstrap() async throws -> BootstrapProgress
-    /// Lets a node without a map join the cluster that this other node reports. Returns `false` for a repetition.
+    /// Lets a node without a map join the cluster that the named node reports. Returns `false` for a repeated request.
     func rejoin(through name: String) throws -> Bool
 
-    /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
+    /// The cluster ID in decimal; `nil` before the first map. Any request may need it, so it must be cheap.
     func clusterID() async -> String?
     /// The nodes in this process's newest map.
     func members() async -> [NodeInfo]
@@ -37,16 +37,16 @@ package protocol ControllerService: Sendable {
     func snapshot() async -> StateDocument
     func map() async throws -> MapDocument
     func map(key: String) async throws -> KeyMapDocument
-    /// Up to `limit` events with numbers above `after`, or the newest ones; oldest first.
+    /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.
     func events(after: UInt64?, limit: Int) async -> EventsDocument
     /// Nodes that are up, with the addresses of their HTTP servers.
     func reachableNodes() async -> [NodeEndpoint]
-    /// Why the node can't start again with an empty folder; `nil` when it can.
+    /// Why the node cannot restart with a wiped data directory; `nil` if it can.
     func obstacle(toSparing name: String) async -> String?
 
-    /// What clients did lately, at all nodes or one.
+    /// The recent client traffic of one node, or of all nodes.
     func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument
-    /// What a drain would move where.
+    /// Predicts which replicas a drain would move to which nodes.
     func drainPlan(_ name: String) async throws -> DrainPlanDocument
 
     /// Checks that a node could join under this name.
@@ -66,10 +66,11 @@ package protocol ControllerService: Sendable {
     func compact(_ name: String) async throws -> Bool
     /// - Parameter afterStop: whether the drained node stays a member, and serves its clients, until it stops.
     func remove(_ name: String, afterStop: Bool) async throws
-    /// Hands over the node's leads to other nodes, so that it can be stopped.
-    /// - Returns: `false` if that has already begun.
+    /// Transfers leadership away from the node, so that it can be stopped.
+    /// - Returns: `false` if the transfer has already started.
     func transferLeadership(from name: String) async throws -> Bool
-    /// Confirms that nodes that were lost at once are to be replaced; returns their names.
+    /// Confirms that the replicas of the nodes that failed together are to be rebuilt. Returns the names of those
+    /// nodes.
     func acknowledgeAlarm() async throws -> [String]
     func policy() async throws -> PolicyDocument
     func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument
@@ -78,9 +79,9 @@ package protocol ControllerService: Sendable {
     func finishUpgrade() async throws
     /// Moves a separate controller's state to the nodes. Repeating it is harmless.
     func retire() async throws
-    /// Learns the cluster from its nodes, or reports what the result would be. Takes seconds.
+    /// Rebuilds the cluster map from the nodes, or reports what the result would be. Takes seconds.
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument
-    /// Handles a node's heartbeat. When this throws, the node asks again.
+    /// Handles a node's heartbeat. If this throws, the node retries.
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply
 }
 

@@ -142,7 +142,8 @@ package struct EmbeddedService: ControllerService {
     package func upgrade() async throws -> UpgradeDocument { try await readable().upgrade() }
     package func drainPlan(_ name: String) async throws -> DrainPlanDocument { try await active().drainPlan(name) }
 
-    /// A standby's event numbers would collide with those of the next controller.
+    /// Only the active controller returns events, because a standby's event IDs would collide with those of the next
+    /// controller.
     package func events(after: UInt64?, limit: Int) async -> EventsDocument {
         await running()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
     }
@@ -151,7 +152,7 @@ package struct EmbeddedService: ControllerService {
         try await readable().history(range, of: name)
     }
 
-    /// A standby's knowledge must never allow a node to give up its data.
+    /// A node must never discard its data on the basis of a standby's view.
     package func obstacle(toSparing name: String) async -> String? {
         guard let active = await controller.active() else { return "no controller is active" }
         return await active.obstacle(toSparing: name)

@@ -90,8 +90,8 @@ struct EnrollmentEndpoints {
         return try await respond(service.restoreTokens(backup), to: request)
     }
 
-    /// A client that has revoked its own token cannot ask whether the change has reached the nodes, so the response
-    /// waits for that. It must still arrive within the client's timeout if a node is down.
+    /// A client that has revoked its own token cannot query whether the change has reached the nodes, so the response
+    /// waits for that. The response must still arrive within the client's timeout if a node is down.
     private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
         async throws -> Response
     {

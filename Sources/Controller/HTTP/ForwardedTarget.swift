@@ -1,14 +1,15 @@
 internal import KVHTTP
 internal import KVProtocols
 
-/// The destination of a forwarded request: the node named in its query, and the target for that node.
+/// The destination of a forwarded request: the node named in its query, and the request target to send to that node.
 struct ForwardedTarget {
     /// The node named by `?node=`.
     let node: String?
     /// The client's timeout for the operation.
     let timeout: Duration
     private(set) var asksForStream: Bool = false
-    /// Path and query without `node`, unless the read is local: then the node checks that it is the one meant.
+    /// The path and query, without `node`. A local read keeps that parameter, so that the receiver can check that it is
+    /// the intended node.
     let uri: String
 
     /// - Parameter selectsNode: whether `node` picks the destination, instead of being an ordinary parameter.
@@ -52,8 +53,8 @@ struct ForwardedTarget {
     private static let badEscape = Problem.badRequest(
         "bad_escape", "the URL contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")
 
-    /// Escapes characters that a target must not contain. Existing escapes stay: the node decodes once and sees the
-    /// bytes that the client meant.
+    /// Escapes characters that a request target must not contain. Existing escapes are kept, so the node decodes once
+    /// and gets the bytes that the client intended.
     private static func clean(_ text: String) -> String {
         let allowed = { (byte: UInt8) in
             byte > 0x20 && byte < 0x7F && !"\"<>\\^`{|}#[]".utf8.contains(byte)

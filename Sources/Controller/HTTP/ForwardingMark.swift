@@ -1,13 +1,13 @@
 internal import HTTPTypes
 internal import KVHTTP
 
-/// How a request for the controller has reached this process. Releases before 0.5.0 take every mark for `direct`.
+/// How a request for the controller has reached this process. Releases before 0.5.0 treat every mark as `direct`.
 enum ForwardingMark: Equatable {
-    /// A node takes this process for the controller. If it is not, it returns 421.
+    /// The sending node assumes that this process is the controller. If it is not, it returns 421.
     case direct
-    /// This node cannot reach the controller, and asks the receiver to forward the request once.
+    /// The named node cannot reach the controller, and requests that the receiver forward the request once.
     case relay(String)
-    /// Like `direct`, on behalf of this node.
+    /// Like `direct`, on behalf of the named node.
     case relayed(String)
 
     private static let header: String = "x-kv-forwarded"

@@ -5,17 +5,17 @@ internal import KVHTTP
 internal import NIOCore
 internal import NIOHTTP1
 
-/// A client's request in the form for nodes: it can be sent to one node, or to several in turn.
+/// A client's request, prepared for forwarding. It can be sent to one node, or to several in turn.
 struct NodeCall: Sendable {
     /// The time that is added to the client's timeout for the operation.
     private static let grace = Duration.seconds(2)
 
     let method: HTTPRequest.Method
-    /// Whether the request changes nothing, so that any number of nodes can be asked.
+    /// Whether the request changes nothing, so that it can be sent to any number of nodes.
     private(set) var isRead: Bool
     /// Whether a batch or transaction has gets, which can make its response large.
     let hasGets: Bool
-    /// Whether the results of a batch have to be passed on as they arrive.
+    /// Whether the results of a batch must be forwarded as they arrive.
     let streamsResults: Bool
     private let uri: String
     private var fields: [(name: String, value: String)]

@@ -11,23 +11,24 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
 
-/// Sends a call to one node and converts its answer to a response.
+/// Sends a call to one node, and converts the node's response into the response for the client.
 struct NodeCaller: Sendable {
-    /// Bodies of answers up to this length are collected; longer ones are streamed.
+    /// Response bodies up to this length are buffered; longer ones are streamed.
     private static let collectedLength = 64 << 10
-    /// Ends before the default deadline of a call, so that a change such as a drain cannot arrive after its caller has
-    /// been told to check the status.
+    /// Expires before the default deadline of a call, so that a change such as a drain cannot arrive after its caller
+    /// has received the error that advises checking the status.
     private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct Answer: Sendable {
         var response: Response
-        /// Whether the node can't take the call for reasons that may not apply to others.
+        /// Whether the node rejected the call for a reason that may not apply to other nodes.
         var isOwnLimit = false
         /// Whether the node is starting or stopping and did not apply the write.
         var isDismissal = false
     }
 
-    /// Streams have connections of their own, because they last, and must not occupy those of other requests.
+    /// Streams use separate connections, because they are long-lived and must not occupy the connections of other
+    /// requests.
     private let client: HTTPClient
     private let streamClient: HTTPClient
     /// One for each event loop, as `sendOnce` requires.
@@ -125,7 +126,7 @@ struct NodeCaller: Sendable {
         return ProblemDocument(Array(body.readableBytesView))?.code.map(ownLimits.contains) ?? false
     }
 
-    /// An endless stream, which can be silent for up to a minute.
+    /// Relays an unbounded stream, which can be idle for up to a minute.
     private func watch(_ answer: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
         var response = try streams.stream(for: call.client) { [streams] writer in
             try await StreamRelay.copy(answer.body, to: &writer) { await call.isObsolete?() == true || streams.isOver }
@@ -142,7 +143,7 @@ struct NodeCaller: Sendable {
 
 /// How a request to a node failed.
 enum CallFailure {
-    /// Nothing of the request can have reached the node.
+    /// No part of the request can have reached the node.
     case notSent
     case broken
     case late

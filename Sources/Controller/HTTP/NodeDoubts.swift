@@ -3,10 +3,10 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// The nodes that have left a request unanswered lately. A node that hangs accepts connections and answers nothing;
-/// until the controller misses its heartbeats, other nodes are asked first.
+/// The nodes that have recently been slow to respond to a request. A hung node accepts connections but never responds,
+/// so other nodes are tried first until the controller notices its missing heartbeats.
 final class NodeDoubts: Sendable {
-    /// How long a doubt lasts. After that, missing heartbeats show the same.
+    /// How long a node is avoided. After that, its missing heartbeats show the problem.
     private static let lasting = TimeAmount.seconds(3)
 
     private let until = Mutex<[String: NIODeadline]>([:])
@@ -23,7 +23,7 @@ final class NodeDoubts: Sendable {
         until.locked { if !$0.isEmpty { $0[node.name] = nil } }
     }
 
-    /// The same nodes, those without doubts first.
+    /// The same nodes, with those that are neither doubtful nor recently slow first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
         let doubted = until.locked { until in
             let now = NIODeadline.now()

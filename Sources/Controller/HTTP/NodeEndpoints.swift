@@ -8,7 +8,7 @@ internal import KVSecurity
 
 /// `/nodes/{name}`, operators' requests about a node, and its heartbeats.
 struct NodeEndpoints {
-    /// The longest heartbeat contains the holdings of a node with 16,384 partitions, and its map.
+    /// The largest heartbeat contains the `Holdings` of a node with 16,384 partitions, and its map.
     private static let maximumHeartbeatLength = 16 << 20
 
     let service: any ControllerService
@@ -56,7 +56,7 @@ struct NodeEndpoints {
         }
     }
 
-    /// The answer is 202, because the intention is stored and the moves follow.
+    /// The status is 202, because only the request is stored so far, and the moves follow later.
     private func accepted(_ operation: String, _ name: String) throws -> Response {
         try JSON.response(AcceptedDocument(node: name, accepted: operation), status: .accepted)
     }

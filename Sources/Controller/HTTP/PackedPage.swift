@@ -6,9 +6,9 @@ internal import NIOEmbedded
 internal import NIOHTTP1
 internal import NIOHTTPCompression
 
-/// The page's files as gzip, a third of their size: packed once, when a browser first asks.
+/// The console's files, compressed with gzip to a third of their size. They are compressed once, on the first request.
 enum PackedPage {
-    /// By tag. A file that can't be packed is missing, and is sent as it is.
+    /// The compressed bodies by ETag. A file that cannot be compressed has no entry, and is sent uncompressed.
     private static let bodies: [String: ByteBuffer] = {
         let bodies = WebUI.assets.map { asset in
             do { return (asset.etag, try pack(asset.bytes)) } catch { return (asset.etag, ByteBuffer()) }
@@ -16,12 +16,12 @@ enum PackedPage {
         return Dictionary(bodies) { first, _ in first }.filter { $0.value.readableBytes > 0 }
     }()
 
-    /// `nil` for a client that does not take gzip.
+    /// `nil` for a client that does not accept gzip.
     static func body(of asset: WebUI.Asset, for headers: HTTPFields) -> ByteBuffer? {
         AcceptList(headers[.acceptEncoding]).prefersGzip ? bodies[asset.etag] : nil
     }
 
-    /// Sends the bytes through the compressor of a server that has no network.
+    /// Compresses the bytes with `HTTPResponseCompressor` in an in-memory channel.
     private static func pack(_ bytes: [UInt8]) throws -> ByteBuffer {
         let channel = EmbeddedChannel(handler: HTTPResponseCompressor())
         let request = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/", headers: ["Accept-Encoding": "gzip"])

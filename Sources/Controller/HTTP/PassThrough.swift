@@ -7,15 +7,15 @@ internal import KVProtocols
 internal import NIOCore
 internal import Synchronization
 
-/// Forwards clients' requests to a live node, so that the web page and simple clients need only one address.
+/// Forwards client requests to a live node, so that the web console and simple clients need only one address.
 ///
-/// `?node=` picks the node. Otherwise nodes take turns, and unreachable ones are skipped. A read without an answer
-/// after a moment is also sent to another node, and the first answer counts. A write that may have left this process is
-/// never sent twice: its outcome is then unknown.
+/// `?node=` selects the node. Otherwise the nodes are used round-robin, and unreachable ones are skipped. A read that
+/// gets no response within a short time is also sent to another node, and the first response is used. A write that may
+/// have left this process is never sent twice: its outcome is then unknown.
 final class PassThrough: Sendable {
-    /// The time after which another node is asked as well.
+    /// The time after which a read is also sent to another node.
     private static let retryDelay = Duration.milliseconds(300)
-    /// The maximum number of nodes that are asked for one read at a time: when all are slow, more requests would make
+    /// The maximum number of nodes that handle one read concurrently. If all nodes are slow, more requests would make
     /// them slower.
     private static let maximumOpen = 3
 
@@ -23,7 +23,7 @@ final class PassThrough: Sendable {
     private let caller: NodeCaller
     private let bodyLimits: ValueLimits
     private let doubts = NodeDoubts()
-    /// Streams last long, so they are spread evenly over the nodes.
+    /// Streams are long-lived, so they have a separate round-robin counter that spreads them evenly over the nodes.
     private let turn = Turns()
     private let streamTurn = Turns()
 
@@ -63,7 +63,7 @@ final class PassThrough: Sendable {
 
     /// The nodes to try, in order.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
-        // Key requests must outlast a separate controller's disk.
+        // Key requests must keep working while a separate controller is blocked on its disk.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let substitute: Controller? = isBlocked && service.relays == nil ? await service.standby?.controller() : nil
         let source: any ControllerService = substitute ?? service
@@ -82,26 +82,26 @@ final class PassThrough: Sendable {
         return doubts.sorted(Array(nodes[start...] + nodes[..<start]))
     }
 
-    // MARK: - Asking
+    // MARK: - Forwarding
 
     private enum Event: Sendable {
         case answered(NodeEndpoint, NodeCaller.Answer)
         case failed(NodeEndpoint, any Error)
-        /// The node has not answered for a while.
+        /// The node has not responded within the retry delay.
         case waited(NodeEndpoint)
     }
 
     /// The state of a call so far.
     private struct Progress {
         var rest: ArraySlice<NodeEndpoint>
-        /// The nodes that have received the call and have not answered.
+        /// The nodes that have received the call and have not responded.
         var open: [NodeEndpoint] = []
-        /// A node's refusal that may not apply to others.
+        /// A node's rejection that may not apply to other nodes.
         var refusal: Response?
         var isLate = false
     }
 
-    /// Asks the first node, and others when it is unreachable or, for a read, slow.
+    /// Sends the call to the first node, and to further nodes if that one is unreachable or, for a read, slow.
     private func ask(_ call: NodeCall, _ nodes: [NodeEndpoint]) async throws -> Response {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
@@ -112,7 +112,7 @@ final class PassThrough: Sendable {
                     progress.open.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
-                        // The task was cancelled because there is an answer already.
+                        // Ignore the cancellation, which means that there is already a response.
                         do { try await Task.sleep(for: PassThrough.retryDelay + call.workTime) } catch {}
                         return .waited(node)
                     }
@@ -138,8 +138,8 @@ final class PassThrough: Sendable {
         }
     }
 
-    /// - Returns: the client's answer, once there is one.
-    /// - Throws: the reason why there will be none.
+    /// - Returns: the response for the client, once there is one.
+    /// - Throws: the reason why there will be no response.
     private func take(
         _ event: Event, _ call: NodeCall, _ progress: inout Progress, asksNext: inout Bool
     ) throws -> Response? {
@@ -173,7 +173,7 @@ final class PassThrough: Sendable {
         return nil
     }
 
-    /// Why no node answered. Nothing was written.
+    /// The error if no node responded. Nothing was written.
     private static func problem(_ progress: Progress) -> Problem {
         progress.isLate
             ? .serviceUnavailable("timeout", "no node responded in time")
@@ -181,7 +181,7 @@ final class PassThrough: Sendable {
     }
 }
 
-/// Counts requests, so that nodes take turns.
+/// A request counter for round-robin selection of nodes.
 private final class Turns: Sendable {
     private let count = Atomic<UInt>(0)
 

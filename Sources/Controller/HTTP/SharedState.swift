@@ -3,7 +3,8 @@ internal import KVHTTP
 internal import KVSystem
 internal import Synchronization
 
-/// The cluster's state for all open streams: taken twice a second however many there are, and encoded once.
+/// The cluster's state for all open streams. It is sampled twice a second and encoded once, however many streams there
+/// are.
 actor SharedState {
     static let interval = Duration.milliseconds(500)
 
@@ -27,7 +28,7 @@ actor SharedState {
     }
 }
 
-/// The state at one moment. What streams send of it is encoded when the first of them needs it.
+/// The state at one moment. Each encoding is computed when the first stream needs it.
 final class StateSample: Sendable {
     /// When the next sample is due.
     let end = ContinuousClock.now + SharedState.interval
@@ -35,7 +36,7 @@ final class StateSample: Sendable {
     let steady: StateDocument
     private let number: UInt64
     private let whole = Mutex<[UInt8]?>(nil)
-    /// Since the sample before.
+    /// The encoded changes since the previous sample.
     private let changes = Mutex<[UInt8]?>(nil)
 
     init(_ state: StateDocument, after previous: StateSample?) {
@@ -53,7 +54,7 @@ final class StateSample: Sendable {
         }
     }
 
-    /// `nil` when nothing but times has changed since the other sample.
+    /// `nil` if only times have changed since the other sample.
     func encodedChanges(since other: StateSample) throws -> [UInt8]? {
         guard number != other.number, steady != other.steady else { return nil }
         guard other.number + 1 == number else { return try JSON.encode(StateChanges(from: other, to: self)) }

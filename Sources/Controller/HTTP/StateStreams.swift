@@ -5,13 +5,13 @@ internal import KVDocuments
 internal import KVHTTP
 internal import NIOCore
 
-/// `/stream` and `/events`: the state and events of the cluster, as server-sent events. Every stream asks at its own
-/// pace, so a slow reader costs no memory and loses no event. Streams end after `end`.
+/// `/stream` and `/events`: the state and events of the cluster, as server-sent events. Every stream polls at its own
+/// pace, so a slow reader costs no memory and loses no event. Streams close after `EventStreams.end`.
 final class StateStreams: Sendable {
     private static let interval = SharedState.interval
     /// The longest time without a state message, in intervals.
     private static let statePeriod = 4
-    /// The interval of comments that keep an idle stream alive, in intervals.
+    /// The time between the comments that keep an idle stream alive, in intervals.
     private static let heartbeatPeriod = 20
 
     private let service: any ControllerService
@@ -38,7 +38,7 @@ final class StateStreams: Sendable {
         return try await changes(from: try start(request, nil), for: request.streamClient)
     }
 
-    /// The whole state on every change, and every 2 seconds.
+    /// Sends the whole state on every change, and at least every 2 seconds.
     func state(for client: EventStreams.Client = .anybody) throws -> Response {
         try streams.stream(for: client) { [self] writer in
             var sent: StateSample?
@@ -55,7 +55,8 @@ final class StateStreams: Sendable {
         }
     }
 
-    /// The whole state once, then what has changed, if only to say every 2 seconds that nothing has; and the events.
+    /// Sends the whole state once, and then its changes and the events. If nothing has changed, it sends an empty
+    /// change every 2 seconds.
     private func changes(from start: UInt64?, for client: EventStreams.Client) async throws -> Response {
         let start = try await position(start)
         return try streams.stream(for: client) { [self] writer in
@@ -107,8 +108,8 @@ final class StateStreams: Sendable {
         return try await follow(from: try start(request, after), for: request.streamClient)
     }
 
-    /// The event after which a stream begins: the last one that the client got before its connection broke, or what it
-    /// asks for.
+    /// The event after which a stream starts: the last one that the client received before its connection broke, or
+    /// else the requested one.
     private func start(_ request: RequestContext, _ wanted: UInt64?) throws(Problem) -> UInt64? {
         guard let text = request.headers[.lastEventID] else { return wanted }
         guard let number = UInt64(text) else {
@@ -117,7 +118,8 @@ final class StateStreams: Sendable {
         return number
     }
 
-    /// Without a start, the newest event: the stream begins now. `nil` while the controller is blocked.
+    /// Returns `start` or, without it, the newest event's ID, so that the stream starts now. `nil` while the controller
+    /// is blocked.
     private func position(_ start: UInt64?) async throws -> UInt64? {
         if let start { return start }
         return try await events(after: nil, limit: 1).map { $0.last?.id ?? 0 }
@@ -129,7 +131,7 @@ final class StateStreams: Sendable {
         return try await standby.unlessStalled { [service] in await service.events(after: last, limit: limit).events }
     }
 
-    /// New events with numbers above `start`.
+    /// Streams the events with IDs above `start`.
     private func follow(from start: UInt64?, for client: EventStreams.Client) async throws -> Response {
         let start = try await position(start)
         return try streams.stream(for: client) { [self] writer in
@@ -155,7 +157,7 @@ final class StateStreams: Sendable {
         }
     }
 
-    /// One event; `data` is JSON from this program's encoder, which writes no line ends.
+    /// Formats one event. `data` is JSON from this project's encoder, which writes no line breaks.
     private static func message(id: UInt64? = nil, event: String, data: [UInt8]) -> ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeEvent(event, id: id.map { String($0) }, data: data)

@@ -2,7 +2,7 @@ internal import AsyncHTTPClient
 internal import HummingbirdCore
 internal import NIOCore
 
-/// Copies a stream from a node or the active controller, which may be silent for a long time or hang.
+/// Copies a stream from a node or the active controller. The source may be idle for a long time, or hang.
 enum StreamRelay {
     private static let pollInterval = Duration.milliseconds(250)
 

@@ -4,13 +4,13 @@ internal import KVHTTP
 internal import KVWebUI
 internal import NIOCore
 
-/// The files of the web page.
+/// Serves the files of the web console.
 enum WebPage {
     static func respond(_ request: RequestContext) throws -> Response {
         guard let asset = WebUI.asset(path: String(request.path)) else { throw Problem.notFound(path: request.path) }
         try request.allow(.get, .head)
         let packed = PackedPage.body(of: asset, for: request.headers)
-        // Another form has another tag.
+        // The compressed representation needs a different ETag.
         let tag = packed == nil ? asset.etag : asset.etag.dropLast() + "-gzip\""
         var headers: HTTPFields = [.contentType: asset.contentType, .eTag: tag, .vary: "Accept-Encoding"]
         let known = request.headers[.ifNoneMatch] ?? ""

@@ -1,13 +1,12 @@
 public import KVProtocols
 
 extension Assignment {
-    /// The nearest assignment in which replicas lie in as many zones as possible, outer zones first,
-    /// and replicas and preferred leaders
-    /// are spread by weight: with equal weights the numbers of any two nodes differ by one at most. Zones come first:
-    /// where they leave no choice, numbers differ more.
+    /// The nearest assignment in which each partition's replicas are in as many zones as possible, outer zones first,
+    /// and replicas and preferred leaders are distributed by weight. With equal weights, the counts of any two nodes
+    /// differ by at most one. Zones take precedence: where they leave no choice, the counts can differ by more.
     ///
-    /// Moves no more replicas than that takes. Members that may not stay are left to `repaired`.
-    /// A move examines only the partitions of the nodes involved.
+    /// Moves no more replicas than necessary. Members that may not keep their replicas are left to `repaired`. A move
+    /// examines only the partitions of the nodes involved.
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         var balance = Balance(current, roster: Roster(nodes), replicas: replicas)
         balance.spreadOverZones()
@@ -17,7 +16,7 @@ extension Assignment {
     }
 }
 
-/// An assignment being evened out.
+/// An assignment that is being rebalanced.
 private struct Balance {
     private(set) var sets: [[NodeID]]
     private let roster: Roster
@@ -25,7 +24,7 @@ private struct Balance {
     private let wantedZones: [Int]
     private var load: [Int]
     private var leads: [Int]
-    /// `sets` as positions, without the nodes that no longer exist.
+    /// `sets` as positions in `roster`, without the nodes that no longer exist.
     private var places: [[Int]]
     /// For each node, the partitions that it leads and those that it follows, in ascending order.
     private var led: [[Int]]
@@ -104,7 +103,7 @@ private struct Balance {
 
     private func betterZone(for partition: Int) -> (old: Int, new: Int)? {
         let members = places[partition]
-        // The most loaded member in a zone that has another member makes room, preferably a follower.
+        // Replace the most loaded member that shares a zone with another member, preferably a follower.
         let crowded = roster.zones.mostCrowded(members.filter { roster.nodes[$0].keeps }, among: members)
         let leader = sets[partition].first.flatMap(roster.position)
         let followers = crowded.nodes.filter { $0 != leader }
@@ -119,8 +118,8 @@ private struct Balance {
         while let (partition, old, new) = nextReplica() { replace(old, by: new, in: partition) }
     }
 
-    /// One replica of the fullest node that the emptiest may take. If zones forbid every replica, or the emptiest node
-    /// holds them all, the next pair is tried.
+    /// A replica of the most loaded node that the least loaded node may take. If zones forbid every replica, or the
+    /// least loaded node already has them all, the next pair of nodes is tried.
     private mutating func nextReplica() -> (partition: Int, old: Int, new: Int)? {
         let nodes = roster.nodes
         let givers = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
@@ -136,7 +135,8 @@ private struct Balance {
     }
 
     private func partitionToMove(from old: Int, to new: Int) -> Int? {
-        // Passing on the preferred leadership helps while the taker leads less; otherwise followers move.
+        // Prefer a partition that `old` leads if that also balances the preferred leaders. Otherwise prefer one that it
+        // follows.
         let prefersLeader = roster.evensOut(leads, from: old, to: new)
         let (first, second) = prefersLeader ? (led[old], followed[old]) : (followed[old], led[old])
         return first.first { mayMove($0, from: old, to: new) } ?? second.first { mayMove($0, from: old, to: new) }
@@ -144,7 +144,8 @@ private struct Balance {
 
     mutating func evenOutLeaders() {
         while let path = nextLeaderPath() {
-            // Each node of the path hands one partition to the next one, so only the numbers of the two ends change.
+            // Each node on the path transfers one partition's leadership to the next node, so only the counts of the
+            // two ends change.
             for (_, partition, to) in path {
                 let id = roster.nodes[to].id
                 guard let slot = sets[partition].firstIndex(of: id) else { continue }
@@ -164,8 +165,8 @@ private struct Balance {
         return nil
     }
 
-    /// Breadth first over "leads a partition of which the other is a member", to the nearest node that leads too few
-    /// compared with the start.
+    /// A breadth-first search for the nearest node that leads too few partitions compared with `start`. An edge goes
+    /// from a partition's leader to each of its other members.
     private func shortestPath(from start: Int) -> [Hop]? {
         var hopTo: [Hop?] = Array(repeating: nil, count: roster.nodes.count)
         var queue = [start]

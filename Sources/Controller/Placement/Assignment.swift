@@ -1,12 +1,13 @@
 public import KVProtocols
 
-/// Assigns nodes to partitions, the preferred leader first. All functions are deterministic: they depend only on their
-/// arguments and the order of these.
+/// Assigns nodes to partitions, with the preferred leader first. All functions are deterministic: they depend only on
+/// their arguments, including the order of the elements.
 public enum Assignment {
-    /// The first map: partition p on nodes p, p+1, ... modulo the number of nodes. Nodes of a zone that the partition
-    /// has already are passed over as long as there are others.
+    /// The first map: partition p is placed on nodes p, p+1, ... modulo the number of nodes. Nodes in a zone that the
+    /// partition already uses are skipped as long as there are alternatives.
     ///
-    /// Fewer nodes than `replicas` give smaller sets. O(partitions + nodes^2), plus `balanced` with zones or weights.
+    /// With fewer nodes than `replicas`, the sets are smaller. O(partitions + nodes^2), plus `balanced` with zones or
+    /// weights.
     public static func initial(nodes: [PlacementNode], partitions: Int, replicas: Int) -> [[NodeID]] {
         let roster = Roster(nodes)
         guard !nodes.isEmpty else { return Array(repeating: [], count: partitions) }
@@ -22,23 +23,22 @@ public enum Assignment {
             return chosen.map { nodes[$0].id }
         }
         let ring = (0..<partitions).map { sets[$0 % nodes.count] }
-        // Skipping nodes loads their neighbours more, and weights demand other numbers. This is evened out here, while
-        // it costs nothing.
+        // Skipping nodes puts more load on their neighbours, and weights require different counts. Rebalance now, while
+        // there is no data to move.
         return roster.isUniform ? ring : balanced(ring, nodes: nodes, replicas: replicas)
     }
 
-    /// Replaces members that may not stay, fills sets that are too small and shrinks those that are too large; touches
-    /// nothing else.
+    /// Replaces members that may not keep their replicas, fills sets that are too small, and shrinks sets that are too
+    /// large. Changes nothing else.
     ///
-    /// Substitutes come from zones that the partition lacks, then from the nodes with the fewest replicas for their
-    /// weight. Where there
-    /// is no substitute the member stays listed: a smaller set would survive fewer failures.
-    /// O(partitions + substitutes x nodes).
+    /// Substitutes come from zones that the partition lacks, and then from the nodes with the fewest replicas for their
+    /// weight. If there is no substitute, the member stays listed, because a smaller set would survive fewer failures.
+    /// O(partitions + substitutes × nodes).
     public static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         repaired(current, nodes: nodes, replicas: replicas, space: .unlimited).sets
     }
 
-    /// The same, with only those substitutes that have the space.
+    /// Like the public `repaired`, but uses only substitutes that have enough disk space.
     package static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int, space: SpaceBudget)
         -> (sets: [[NodeID]], shortage: SpaceShortage)
     {
@@ -75,7 +75,7 @@ public enum Assignment {
                 while kept.count > members.count { roster.position(of: kept.removeLast()).map { load[$0] -= 1 } }
             }
             space.charge(partition, to: kept.filter { !members.contains($0) })
-            // Members that still answer come before those that don't.
+            // Live members come before those that are down.
             let leaving = members.filter { !kept.contains($0) }
             let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }
             result[partition] = isolation.fill(kept, to: min(members.count, replicas), from: inOrder, like: [members])
@@ -98,7 +98,8 @@ public enum Assignment {
         leads[best.position] += 1
     }
 
-    /// The member that a set can spare: a follower, if possible one whose zone has another member, on the fullest node.
+    /// The member to drop from a set that is too large: a follower on the most loaded node, if possible one that shares
+    /// a zone with another member.
     private static func surplus(of members: [NodeID], roster: Roster, load: [Int]) -> NodeID? {
         let followers = members.dropFirst().compactMap(roster.position)
         let spare = roster.zones.mostCrowded(followers, among: members.compactMap(roster.position)).nodes

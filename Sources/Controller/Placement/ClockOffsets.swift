@@ -1,11 +1,11 @@
 public import KVProtocols
 
-/// The offsets of the nodes' wall clocks from that of the judge, as their heartbeats show them. Pure.
+/// The offsets of the nodes' wall clocks from the controller's, measured from their heartbeats. Pure.
 ///
-/// A heartbeat carries the time at which it was sent, so a slow one makes a clock look late and never early. The
-/// highest offset of the last seconds counts, because it comes from the fastest heartbeat.
+/// A heartbeat carries the time at which it was sent, so a delayed heartbeat makes a clock appear to be behind, and
+/// never ahead. The highest offset of the last few seconds is used, because it comes from the fastest heartbeat.
 public struct ClockOffsets: Sendable {
-    /// How long an offset counts at least; it counts at most twice as long.
+    /// An offset is used for at least this long, and at most twice as long.
     private static let windowMilliseconds = 2_000
 
     private struct Entry {
@@ -16,12 +16,12 @@ public struct ClockOffsets: Sendable {
 
     /// A wrong clock, or a pair of clocks of which one is wrong.
     public struct Deviation: Hashable, Sendable {
-        /// `nil` is the judge.
+        /// The node, or `nil` for the controller.
         public var node: NodeID?
-        /// The deviation, positive when the clock is ahead. It is relative to most other clocks, or to the judge's when
-        /// most don't agree.
+        /// The deviation, which is positive if the clock is ahead. It is relative to the majority of the clocks, or to
+        /// the controller's clock if no majority agrees.
         public var milliseconds: Int
-        /// Whether most clocks agree; otherwise it is unknown which one is right.
+        /// Whether a majority of the clocks agree. Otherwise it is unknown which clock is correct.
         public var isCertain: Bool
     }
 
@@ -30,8 +30,8 @@ public struct ClockOffsets: Sendable {
     public init() {}
 
     /// - Parameters:
-    ///   - ahead: the node's clock less the judge's, in milliseconds.
-    ///   - now: a clock that never goes back.
+    ///   - ahead: the node's clock minus the controller's, in milliseconds.
+    ///   - now: monotonic milliseconds.
     public mutating func note(_ node: NodeID, ahead: Int, now: Int) {
         guard var entry = entries[node], now - entry.since < 2 * Self.windowMilliseconds else {
             entries[node] = Entry(highest: ahead, since: now)
@@ -46,8 +46,8 @@ public struct ClockOffsets: Sendable {
 
     public mutating func forget(_ node: NodeID) { entries[node] = nil }
 
-    /// The clocks, of these nodes and of the judge, that differ from most others by more than `tolerated`, in order of
-    /// node, the judge last. O(nodes log nodes).
+    /// The clocks, of these nodes and of the controller, that differ from the majority by more than `tolerated`. They
+    /// are in the order of `nodes`, with the controller last. O(nodes log nodes).
     public func deviations(of nodes: [NodeID], tolerated: Int) -> [Deviation] {
         let ahead = nodes.compactMap { node in
             entries[node].map { (node: node, milliseconds: max($0.highest, $0.before ?? $0.highest)) }

@@ -1,24 +1,24 @@
 package import KVProtocols
 
-/// The one rule for what each partition can do now, and how many more failures it survives. The health status, the
-/// metrics, the console, a policy's forecast and a recovery all use it. Pure.
+/// The single rule for which operations each partition can serve now, and how many more failures it survives. The
+/// health status, the metrics, the console, a policy's forecast and a recovery all use it. Pure.
 package struct ClusterHealth: Sendable {
     package struct Node: Sendable {
         package var zone: String
         package var isUp: Bool = true
-        /// It still votes, but is about to exit.
+        /// Whether the node still votes, but is about to exit.
         package var isStopping: Bool = false
-        /// With a hung disk, a node confirms reads but votes for no write.
+        /// Whether the node's disk hangs. It then confirms reads, but does not vote for writes.
         package var isStalled: Bool = false
         package var isFull: Bool = false
         /// The partitions whose replica on this node is corrupt.
         package var quarantined: Set<Int> = []
         /// The nodes to which it has had no link for a while.
         package var unreachable: Set<NodeID> = []
-        /// The nodes whose link to it keeps breaking. No margin may rely on such a link.
+        /// The nodes whose link to this node keeps breaking. The failure tolerance must not rely on such a link.
         package var unstable: [NodeID] = []
-        /// The partitions in which it is a synced leader. With a small read quorum, it can remain one although a node
-        /// behind a missing link has elected itself under a higher ballot.
+        /// The partitions in which the node is a synced leader. With a small read quorum, it can remain the leader
+        /// although a node that it cannot reach has elected itself with a higher ballot.
         package var leads: Set<Int> = []
 
         package init(zone: String = "") { self.zone = zone }
@@ -27,12 +27,12 @@ package struct ClusterHealth: Sendable {
     package struct Partition: Hashable, Sendable {
         /// Whether enough replicas work to elect a leader and to commit its writes.
         package var hasQuorum: Bool
-        /// Without a quorum, only a leader that already knows every key can serve reads. A new one could not tell
-        /// whether the records that it finds were committed.
+        /// Whether reads work. Without a quorum, only a leader that already knows every key can serve them. A new
+        /// leader could not determine whether the records that it finds were committed.
         package var reads: Bool
         /// Whether values can be stored. Deletes need only `hasQuorum`.
         package var writes: Bool
-        /// The working replicas that are not known to lack a record.
+        /// The number of working replicas that are not known to lack a record.
         package var copies: Int
         /// Whether a replica is down, stopping or corrupt.
         package var lacksReplica: Bool
@@ -97,7 +97,7 @@ package struct ClusterHealth: Sendable {
         func reached(from node: NodeID) -> [NodeID] {
             nodes[node]?.isUp == true ? everyone.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
         }
-        // A leader that a read quorum follows stays, even if another node has better links.
+        // A leader that a read quorum follows remains the leader, even if another node has better links.
         let followers: [NodeID] = leader?.node.map(reached) ?? []
         let isLed: Bool = membership.isReadQuorum(followers, policy: policy)
         let quorums: [[NodeID]] = (isLed ? [followers] : everyone.map(reached))
@@ -131,8 +131,9 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Data
 
-    /// During a move both sets count, each with its own sizes: the previous set has the older writes, and the new set
-    /// shows whether the move has ended unnoticed. A replica that is being rebuilt is only in the new set.
+    /// During a move, both member sets are checked, each with its own quorum sizes. The previous set has the older
+    /// writes, and the new set shows whether the move has finished unnoticed. A replica that is being rebuilt is only
+    /// in the new set.
     package func survivors(of membership: Membership, in index: Int) -> Survivors {
         let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
         if membership.canWork(with: intact, policy: policy) { return .quorum }
@@ -141,8 +142,8 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Further failures
 
-    /// It holds for reads and writes. A failure may hit the leader, and an election needs both quorums. A value also
-    /// needs a write quorum of disks that are not full.
+    /// The tolerance applies to both reads and writes. A failure may hit the leader, and an election needs both
+    /// quorums. Storing a value also needs a write quorum of disks that are not full.
     package func tolerance(_ index: Int) -> Tolerance {
         let sets: [Margin] = margins(index).flatMap { [$0, withSpace($0)] }
         return Tolerance(
@@ -158,7 +159,8 @@ package struct ClusterHealth: Sendable {
             })
     }
 
-    /// The narrowest zone whose failure would cost the partition its quorum, although that of one node would not.
+    /// The innermost zone whose failure would cost the partition its quorum, although the failure of one node would
+    /// not.
     package func criticalZone(_ index: Int) -> String? {
         guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spare > 0 }) else { return nil }
         for zones in zoneLevels.reversed() {
@@ -172,7 +174,7 @@ package struct ClusterHealth: Sendable {
     /// The reliable voters of a member set.
     private struct Margin {
         let voters: [NodeID]
-        /// The number of them that must remain.
+        /// The number of voters that must remain.
         let needed: Int
         let writeQuorum: Int
 
@@ -185,7 +187,7 @@ package struct ClusterHealth: Sendable {
             writeQuorum: margin.writeQuorum)
     }
 
-    /// One for each member set in force.
+    /// One margin for each active member set.
     private func margins(_ index: Int) -> [Margin] {
         let membership: Membership = partitions[index]
         let sets: [([NodeID]?, Quorum?)] = [

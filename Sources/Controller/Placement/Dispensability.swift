@@ -1,14 +1,14 @@
 package import KVProtocols
 
-/// Decides whether the cluster can do without a node. Each purpose needs something different from the other nodes.
+/// Decides whether the cluster can work without a node. Each purpose has different requirements for the other nodes.
 package struct Dispensability: Sendable {
     package enum Purpose: Hashable, Sendable {
-        /// The node gives up data that it still has. Every other replica must be healthy and complete.
+        /// The node discards data that it still has. Every other replica must be healthy and complete.
         case wipe
         /// The node has already lost data and rejoins empty. The other replicas must form a read quorum.
         ///
         /// Only nodes that sent a heartbeat after the loss was noticed are counted. When several machines are restored
-        /// from backups together, each looked intact a moment ago, and none may rely on the others.
+        /// from backups together, each looked intact a moment ago, and none may rely on another restored machine.
         case rejoin(doubtedSince: Int)
         /// The node's replicas move away. Enough other nodes must accept replicas.
         case drain
@@ -31,10 +31,11 @@ package struct Dispensability: Sendable {
 
     package struct Node: Sendable {
         package var condition: FailureDetector.Condition
-        /// In monotonic milliseconds; `nil` if there was none since the controller started.
+        /// The time of the last heartbeat in monotonic milliseconds; `nil` if there was none since the controller
+        /// started.
         package var lastHeartbeat: Int?
         package var isDraining = false
-        /// Up but limited, for example by a full disk.
+        /// Up but degraded, for example by a full disk.
         package var isDegraded = false
         /// Sends heartbeats but cannot vote, for example because its disk hangs.
         package var isUnresponsive = false
@@ -67,7 +68,7 @@ package struct Dispensability: Sendable {
         self.leaders = leaders
     }
 
-    /// `nil` when the cluster can do without the node. O(partitions).
+    /// `nil` if the cluster can work without the node. O(partitions).
     package func obstacle(to purpose: Purpose, _ node: NodeID) -> Obstacle? {
         let held = partitions.indices.filter { partitions[$0].contains(node) }
         switch purpose {
@@ -83,7 +84,8 @@ package struct Dispensability: Sendable {
                 id != node && other.condition.isLive && !other.isDraining && !other.isDegraded
             }
             let remaining = ZoneIsolation.count(takers.values.map(\.isolatedZone))
-            // A cluster that was created with fewer nodes than replicas needs no more than its sets have.
+            // A cluster that was created with fewer nodes than replicas needs only as many nodes as its member sets
+            // have.
             let needed = max(1, partitions.map(\.members.count).max() ?? 1)
             return remaining < needed ? .tooFewNodes(remaining: remaining, needed: needed) : nil
         case .stop:

@@ -1,7 +1,7 @@
 public import KVProtocols
 
-/// Where a node's replicas would go if it were drained now, and nothing else happened: the planner itself decides, with
-/// moves that end at once.
+/// Predicts where a node's replicas would move if it were drained now and nothing else happened. It runs the real
+/// planner, with moves that finish immediately.
 public struct DrainForecast {
     /// How many replicas each node would get.
     public private(set) var received: [NodeID: Int] = [:]
@@ -22,7 +22,7 @@ public struct DrainForecast {
         let before = input.partitions
         var planner = MovePlanner(limit: .max, limitPerNode: .max)
         for _ in 0..<8 {
-            // Leaders that know everything, under every membership: no step waits for copies.
+            // Assume a synced leader for every membership, so that no step waits for data to be copied.
             input.leaders = input.partitions.map { MovePlanner.Leader(epoch: $0.epoch, isSynced: true) }
             let steps = planner.plan(input)
             guard !steps.isEmpty, input.partitions.contains(where: { $0.contains(node) }) else { break }

@@ -3,19 +3,19 @@ public import KVProtocols
 /// Detects failed nodes from heartbeats. Pure: the time, in milliseconds of a monotonic clock, is an input, and the
 /// same inputs give the same results.
 ///
-/// Pauses of the judge itself don't count against the nodes: a gap between two calls of `step` that is longer than
-/// `Limits.stall` is ignored.
+/// A pause of the detector's own process does not count against the nodes: a gap between two calls of `step` that is
+/// longer than `Limits.stall` is ignored.
 public struct FailureDetector: Sendable {
     public struct Limits: Hashable, Sendable {
-        /// The silence in milliseconds after which a node is suspect, which is only shown to people.
+        /// The milliseconds without a heartbeat after which a node is suspect. A suspect node still counts as live.
         public var suspectAfter: Int
-        /// Silence in milliseconds after which a node is down.
+        /// The milliseconds without a heartbeat after which a node is down.
         public var failAfter: Int
-        /// Milliseconds for which a node is down before its replicas are given to others.
+        /// How long a node must be down before its replicas are rebuilt on other nodes, in milliseconds.
         public var replaceAfter: Int
-        /// Milliseconds for which a node is up before replicas are moved to it for the sake of balance.
+        /// How long a node must be up before rebalancing moves replicas to it, in milliseconds.
         public var settleAfter: Int
-        /// A gap between two steps that counts as a pause of the judge, in milliseconds.
+        /// A longer gap between two steps counts as a pause of the detector's own process. In milliseconds.
         public var stall: Int
 
         public init(failAfter: Int = 3000, replaceAfter: Int = 5000) {
@@ -29,11 +29,11 @@ public struct FailureDetector: Sendable {
 
     public enum Condition: Hashable, Sendable {
         case up
-        /// Silent for a while; still counted as up.
+        /// The node has missed heartbeats, but still counts as up.
         case suspect
-        /// Silent for too long, or unable to make writes durable.
+        /// The node has sent no heartbeat for too long, or cannot make writes durable.
         case down
-        /// The node has been down for so long that its replicas move to others.
+        /// The node has been down for so long that its replicas are rebuilt on other nodes.
         case lost
 
         /// Whether the node counts towards quorums.
@@ -42,7 +42,7 @@ public struct FailureDetector: Sendable {
 
     public struct Status: Hashable, Sendable {
         public var condition: Condition
-        /// The time of the node's last heartbeat, or when watching it began.
+        /// The time of the node's last heartbeat, or else the time at which monitoring started.
         public var lastHeard: Int
         /// When the node came up or went down, whichever was last.
         public var since: Int
@@ -50,7 +50,7 @@ public struct FailureDetector: Sendable {
         public var isFailing: Bool
     }
 
-    /// What `step` or `heard` noticed.
+    /// A change that `step` or `heard` detected.
     public enum Change: Hashable, Sendable {
         case failed(NodeID, silentFor: Int, isFailing: Bool)
         case replaceDue(NodeID)
@@ -58,7 +58,7 @@ public struct FailureDetector: Sendable {
     }
 
     public let limits: Limits
-    /// Live nodes whose heartbeats cannot arrive. Silence makes them suspect, but not down.
+    /// Live nodes whose heartbeats cannot arrive. Missing heartbeats make them suspect, but not down.
     package var exempt: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
     private var expectedStops: [NodeID: Int] = [:]
@@ -73,7 +73,7 @@ public struct FailureDetector: Sendable {
     /// Whether the node counts towards quorums; `false` for a node that is not watched.
     public func isLive(_ node: NodeID) -> Bool { entries[node]?.condition.isLive ?? false }
 
-    /// Whether the node has been up long enough to be given replicas for the sake of balance.
+    /// Whether the node has been up long enough to receive replicas from rebalancing.
     public func isSettled(_ node: NodeID, now: Int) -> Bool {
         guard let entry = entries[node] else { return false }
         return entry.condition == .up && now - entry.since >= limits.settleAfter
@@ -95,7 +95,7 @@ public struct FailureDetector: Sendable {
         entries[node] = nil
     }
 
-    /// Records a heartbeat. A node that reports that it can't make writes durable goes down at once.
+    /// Records a heartbeat. A node that reports that it cannot make writes durable is marked as down immediately.
     public mutating func heard(_ node: NodeID, healthy: Bool, now: Int) -> Change? {
         watch(node, now: now)
         guard var entry = entries[node] else { return nil }
@@ -121,7 +121,7 @@ public struct FailureDetector: Sendable {
         }
     }
 
-    /// Lets time pass. Changes come in order of node. O(nodes).
+    /// Advances the time, and returns the changes in order of node ID. O(nodes).
     public mutating func step(now: Int) -> [Change] {
         let gap = lastStep.map { now - $0 } ?? 0
         lastStep = now

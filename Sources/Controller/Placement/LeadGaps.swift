@@ -1,14 +1,14 @@
-/// Distinguishes partitions that lost their leader from those whose leadership changes hands: each planned change takes
-/// an election, and nodes report it a heartbeat late. Pure: the time is an input.
+/// Distinguishes partitions that have lost their leader from those in a planned leader change. Each planned change
+/// takes an election, and nodes report it one heartbeat later. Pure: the time is an input.
 ///
-/// Time without a leader adds up, and four times as much time with one offsets it. So a partition that is led only for
-/// moments is noticed, and one that moves several times in a row is not.
+/// Time without a leader accumulates, and four times as much time with a leader cancels it out. A partition that has a
+/// leader only briefly is therefore detected, but one that moves several times in a row is not.
 public struct LeadGaps: Sendable {
     private static let forgiveness = 4
-    /// A longer step counts as a pause of the judge.
+    /// A longer step counts as a pause of the controller's own process.
     private static let longestStep = 1_000
 
-    /// The time without a leader that exceeds any planned change, in milliseconds.
+    /// The time without a leader, in milliseconds, that is too long for any planned change.
     public let tolerated: Int
     private var partitions: [Gap] = []
     private var lastStep: Int?
@@ -37,12 +37,12 @@ public struct LeadGaps: Sendable {
         }
     }
 
-    /// Whether the partition, which has no leader, has lacked one for longer than a planned change explains.
+    /// Whether the partition, which has no leader, has lacked one for longer than a planned change would explain.
     public func isFault(_ partition: Int) -> Bool {
         partitions.indices.contains(partition) && partitions[partition].milliseconds >= tolerated
     }
 
-    /// Whether the partition had a leader at any time since the judge began.
+    /// Whether the partition has had a leader at any time since tracking started.
     public func wasLed(_ partition: Int) -> Bool {
         partitions.indices.contains(partition) && partitions[partition].wasLed
     }

@@ -1,9 +1,9 @@
 public import KVProtocols
 
-/// Detects that half the nodes or more were lost at once. A network partition or a power failure is then more likely
-/// than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
+/// Detects that at least half of the nodes have failed together. A network partition or a power failure is then more
+/// likely than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
 ///
-/// The alarm stays raised until fewer than half are still lost, or a person acknowledges it.
+/// The alarm stays raised until fewer than half are still down, or an operator acknowledges it.
 public struct LossAlarm: Sendable {
     /// A node that is down and still holds replicas.
     public struct Loss: Hashable, Sendable {
@@ -22,9 +22,9 @@ public struct LossAlarm: Sendable {
         case cleared
     }
 
-    /// The maximum number of milliseconds before the latest loss within which others count as simultaneous.
+    /// Failures within this many milliseconds before the latest one count as simultaneous.
     public let window: Int
-    /// The nodes that were lost at once, in order; empty while there is no alarm.
+    /// The nodes that failed together, sorted by ID; empty while there is no alarm.
     public private(set) var nodes: [NodeID] = []
     private var ignored: Set<NodeID>
 
@@ -34,7 +34,7 @@ public struct LossAlarm: Sendable {
         ignored = Set(acknowledged)
     }
 
-    /// Acknowledged losses, in order: these nodes raise no alarm until they have been up again.
+    /// The nodes whose failure was acknowledged, sorted by ID. They raise no alarm until they have been up again.
     public var acknowledged: [NodeID] { ignored.sorted() }
 
     public var isRaised: Bool { !nodes.isEmpty }
@@ -53,15 +53,15 @@ public struct LossAlarm: Sendable {
         }
         let latest = losses.map(\.since).max() ?? 0
         let atOnce = losses.filter { $0.since >= latest - window && !ignored.contains($0.node) }.map(\.node)
-        // A single loss never raises the alarm: where one node is half of the cluster, no other could take its replicas
-        // anyway.
+        // A single failure never raises the alarm: if one node is half of the cluster, no other node could take its
+        // replicas anyway.
         guard atOnce.count >= 2, 2 * atOnce.count >= total else { return nil }
         nodes = atOnce.sorted()
         return .raised(nodes)
     }
 
-    /// Accepts that the lost nodes are to be replaced. The same losses don't raise the alarm again.
-    /// - Returns: `false` when there is no alarm.
+    /// Accepts that the replicas of the failed nodes are to be rebuilt. The same failures do not raise the alarm again.
+    /// - Returns: `false` if there is no alarm.
     public mutating func acknowledge() -> Bool {
         guard isRaised else { return false }
         ignored.formUnion(nodes)

@@ -1,7 +1,7 @@
 public import KVProtocols
 
-/// Decides which memberships come next: completes moves, repairs losses, drains nodes, and rebalances. At most one step
-/// per partition and call; deterministic.
+/// Decides the next memberships: completes moves, re-replicates after failures, drains nodes, and rebalances. It takes
+/// at most one step per partition in each call, and is deterministic.
 ///
 /// It never changes the previous set of a move, and takes no step after which a member set would lack a live quorum.
 public struct MovePlanner: Sendable {
@@ -10,7 +10,7 @@ public struct MovePlanner: Sendable {
         public var id: NodeID
         public var zone: String
         public var condition: FailureDetector.Condition
-        /// Whether the node has been up long enough to receive replicas for the sake of balance.
+        /// Whether the node has been up long enough to receive replicas from rebalancing.
         public var isSettled: Bool
         public var isDraining: Bool
         /// As in `PlacementNode`.
@@ -35,9 +35,10 @@ public struct MovePlanner: Sendable {
     public struct Leader: Hashable, Sendable {
         public var epoch: UInt64
         public var isSynced: Bool
-        /// The partition's leader, which does the copying. `nil`: its work is not counted.
+        /// The partition's leader, which copies the data. If it is `nil`, the move is not counted against a sender's
+        /// limit.
         public var node: NodeID?
-        /// Members that are not known to hold everything.
+        /// Members that are not known to have every record.
         public var lagging: [NodeID]
 
         public init(epoch: UInt64, isSynced: Bool, node: NodeID? = nil, lagging: [NodeID] = []) {
@@ -52,20 +53,20 @@ public struct MovePlanner: Sendable {
         public var partitions: [Membership]
         /// The nodes in the order in which the first map places them.
         public var nodes: [Node]
-        /// The wanted number of members per partition, and the quorums for memberships without sizes of their own.
+        /// The desired number of members per partition, and the quorums for memberships without sizes of their own.
         public var policy: ReplicationPolicy
-        /// The sizes that memberships are to carry; `nil` while the cluster's level has none.
+        /// The quorum sizes that memberships should have; `nil` while the cluster level does not support them.
         public var quorum: Quorum?
-        /// Nodes that are about to be stopped, and whose leadership others are to take.
+        /// Nodes that are about to be stopped, and whose leadership must be transferred to other nodes.
         public var yielding: Set<NodeID> = []
         /// The nodes whose replica is corrupt, by partition.
         public var quarantined: [Int: Set<NodeID>] = [:]
         /// One entry for each partition; `nil` where no live node reports that it leads.
         public var leaders: [Leader?]
-        /// Whether an alarm allows only to complete moves, not to start any.
+        /// Whether an alarm prevents new moves. Moves in progress can still complete.
         public var isHalted: Bool
         package var space: SpaceBudget = .unlimited
-        /// The new members whose space a move has used up, by partition.
+        /// The new members that have run out of disk space during a move, by partition.
         package var outOfSpace: [Int: Set<NodeID>] = [:]
 
         public init(
@@ -83,7 +84,7 @@ public struct MovePlanner: Sendable {
     }
 
     public enum Reason: Hashable, Sendable {
-        /// A member was lost, or there are fewer than there should be.
+        /// A member has failed, or the partition has too few members.
         case repair
         case drain
         /// Rebalancing, which includes moves for another policy or a node that is about to be stopped.
@@ -93,12 +94,12 @@ public struct MovePlanner: Sendable {
     public struct Step: Hashable, Sendable {
         public enum Kind: Hashable, Sendable {
             case start(Reason)
-            /// The leader has reported that a write quorum of the members holds everything, and so does every new
+            /// The leader has reported that a write quorum of the members has every record, and so does every new
             /// member that is up.
             case finish
             /// Another node replaces a new member that has failed, or a recovery drops one that lacks the space.
             case retarget
-            /// The move is reversed, as all previous members are up again, or a new one has run out of space.
+            /// The move is reverted, because all previous members are up again, or a new member has run out of space.
             case revert
             /// A corrupt replica leaves the partition. The step that finishes this move lets its node join again,
             /// empty.
@@ -112,27 +113,28 @@ public struct MovePlanner: Sendable {
 
     /// The maximum number of concurrent moves.
     public let limit: Int
-    /// The maximum number of those moves in which one node receives a copy, and in which it sends them.
+    /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
     public let limitPerNode: Int
-    /// The number of partitions that should move but have not begun to, as of the last `plan`: because of the limits,
-    /// missing live members, unrest, or an alarm.
+    /// The number of partitions that should move but have not started, as of the last `plan`. They wait because of the
+    /// limits, too few live members, a cluster that is not yet stable, or an alarm.
     public var waiting: Int { damaged + uneven }
     /// The repairs and drains that wait for space, as of the last `plan`. `waiting` does not include them.
     package private(set) var shortage = SpaceShortage()
     private var damaged = 0
     private var uneven = 0
-    /// Partitions whose move replaces a lost member, and is pointless if that member returns.
+    /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
     private var repairing: Set<Int> = []
 
-    /// - Parameter repairing: partitions in the middle of a move that replaces lost members, as far as known from
-    ///   before a restart; any other current move is completed like a planned one.
+    /// - Parameter repairing: the partitions whose current move replaces failed members, as far as that is known from
+    ///   before a restart. Any other current move is completed like a planned one.
     public init(limit: Int = 8, limitPerNode: Int = 4, repairing: Set<Int> = []) {
         self.limit = max(1, limit)
         self.limitPerNode = max(1, limitPerNode)
         self.repairing = repairing
     }
 
-    /// The next steps, in order of partition within ends, repairs, drains and rebalancing.
+    /// The next steps: first those for moves in progress, then repairs, drains and rebalancing. Each group is in order
+    /// of partition, except that `repairAndDrain` starts with the partitions that have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
         var turn = PlannerTurn(input, limit: limit, limitPerNode: limitPerNode)
         repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }

@@ -3,11 +3,11 @@ public import KVProtocols
 /// The properties of a node that matter for placement.
 public struct PlacementNode: Hashable, Sendable {
     public var id: NodeID
-    /// The zone, such as `rack2` or the nested `rack2/m7`; empty: a zone of its own.
+    /// The zone, such as `rack2` or the nested `rack2/m7`. A node with an empty name is in a zone of its own.
     public var zone: String
     /// Whether the node may keep its replicas.
     public var keeps: Bool
-    /// Whether the node may receive more.
+    /// Whether the node may receive more replicas.
     public var accepts: Bool
     /// Whether the node counts towards quorums.
     public var isLive: Bool
@@ -19,8 +19,8 @@ public struct PlacementNode: Hashable, Sendable {
 
     /// The default weight.
     public static let standardWeight = 100
-    /// The maximum weight. Higher ones would gain nothing, and products of weights and counts stay far below an
-    /// overflow.
+    /// The maximum weight. Higher weights would gain nothing, and this limit keeps products of weights and counts far
+    /// from overflowing.
     public static let maximumWeight = 10_000
 
     public init(
@@ -42,8 +42,8 @@ public struct PlacementNode: Hashable, Sendable {
     }
 }
 
-/// Nodes by number and their zones as numbers, so that the loops of `Assignment` compare integers. Nodes keep the order
-/// in which they were given.
+/// A list of nodes in which nodes and zones are identified by index, so that the loops of `Assignment` compare
+/// integers. The nodes keep the order in which they were given.
 struct Roster {
     let nodes: [PlacementNode]
     let zones: Zones
@@ -70,7 +70,8 @@ struct Roster {
         left * nodes[other].weight < right * nodes[one].weight
     }
 
-    /// The positions in ascending order of their nodes' relative load by `count`; equal ones in order of position.
+    /// Sorts the positions in ascending order of `count` relative to their nodes' weights. Ties are ordered by
+    /// position.
     func ascending(_ positions: [Int], by count: (Int) -> Int) -> [Int] {
         positions.sorted { left, right in
             let (lefts, rights) = (count(left) * nodes[right].weight, count(right) * nodes[left].weight)
@@ -78,8 +79,9 @@ struct Roster {
         }
     }
 
-    /// Whether handing one of its replicas from one node to another brings both nearer to their shares. With equal
-    /// weights: when the giver has at least two more. Repeating it ends, in the shares of Webster's method.
+    /// Whether moving one replica from `old` to `new` brings both nodes closer to their shares. With equal weights,
+    /// that is the case if `old` has at least two more. Repeating such moves terminates, with the shares of Webster's
+    /// method.
     func evensOut(_ load: [Int], from old: Int, to new: Int) -> Bool {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }

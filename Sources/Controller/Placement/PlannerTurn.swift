@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// One call of `plan`.
+/// The working state of one call of `MovePlanner.plan`.
 struct PlannerTurn {
     let input: MovePlanner.Input
     private(set) var steps: [MovePlanner.Step] = []
@@ -15,7 +15,7 @@ struct PlannerTurn {
     private let limit: Int
     private let limitPerNode: Int
     private var inFlight = 0
-    /// The number of moves in progress in which a node receives a copy, or sends them.
+    /// The number of moves in progress in which each node receives a replica, and in which it sends one.
     private var receiving: [NodeID: Int] = [:]
     private var sending: [NodeID: Int] = [:]
 
@@ -33,7 +33,7 @@ struct PlannerTurn {
         for partition in partitions.indices { count(partition, by: 1) }
     }
 
-    /// Adds or subtracts the partition's move in the counts for the limits.
+    /// Adds the partition's move to the counts for the limits, or subtracts it.
     private mutating func count(_ partition: Int, by change: Int) {
         let membership = partitions[partition]
         guard membership.isJoint else { return }
@@ -57,7 +57,7 @@ struct PlannerTurn {
     private func isLive(_ node: NodeID) -> Bool { condition[node]?.isLive ?? false }
     private func isLost(_ node: NodeID) -> Bool { condition[node] ?? .lost == .lost }
 
-    /// Whether leaders can be elected and writes chosen, in every member set in force.
+    /// Whether every active member set has enough live nodes to elect a leader and commit writes.
     private func hasQuorum(_ membership: Membership) -> Bool {
         let live = membership.everyone.filter(isLive)
         return membership.canWork(with: live, policy: input.policy)
@@ -87,7 +87,7 @@ struct PlannerTurn {
         }
     }
 
-    // MARK: Moves under way
+    // MARK: Moves in progress
 
     mutating func endMove(_ partition: Int, isRepair: Bool) {
         let membership = partitions[partition]
@@ -115,7 +115,7 @@ struct PlannerTurn {
         guard !input.isHalted else { return }
         let isWhole = previous.allSatisfy { isLive($0) && !draining.contains($0) }
         let isBroken = membership.members.contains(where: isLost)
-        // After a recovery, chosen records may exist in only one copy until the move has ended.
+        // After a recovery, committed records may exist on only one replica until the move has finished.
         let hasWayBack = membership.previousQuorum != .recovery
         if isWhole, hasWayBack, isRepair || isBroken, let back = membership.moving(to: previous) {
             take(partition, back, .revert)
@@ -124,9 +124,10 @@ struct PlannerTurn {
         }
     }
 
-    /// Whether a new member that is up is still being filled. The move could end with a quorum that excludes it, but
-    /// until it is full a leaving member is still useful, and the copying counts towards the limits. A member that has
-    /// no disk space left, or that the controller doesn't hear, is not waited for.
+    /// Whether a new member that is up is still receiving data. The move could finish with a quorum that excludes it.
+    /// However, a leaving member is useful until the new one is complete, and the copying should count towards the
+    /// limits. The move does not wait for a member that has no disk space left, or whose heartbeats do not reach the
+    /// controller.
     private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
         membership.newcomers.contains {
             condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
@@ -154,7 +155,7 @@ struct PlannerTurn {
 
     // MARK: New moves
 
-    /// The sizes for the partition's next move; `nil` keeps the current ones.
+    /// The quorum sizes for the partition's next move; `nil` keeps the current ones.
     private func quorum(for partition: Int) -> Quorum? {
         shortage.keepsQuorum(of: partition, partitions[partition], policy: input.policy) ? nil : input.quorum
     }
@@ -185,8 +186,8 @@ struct PlannerTurn {
         }
     }
 
-    /// Repairs the partitions with the fewest live members first, including those whose quorum sizes the policy no
-    /// longer has.
+    /// Starts repairs and drains, including the moves of partitions whose quorum sizes differ from the policy.
+    /// Partitions with the fewest live members come first.
     /// - Returns: how many partitions must wait.
     mutating func repairAndDrain() -> Int {
         let (targets, shortage) = Assignment.repaired(
@@ -221,9 +222,10 @@ struct PlannerTurn {
         return waiting
     }
 
-    /// Rebalances in calm times only: all nodes are up, and every partition is led under its newest membership.
-    /// - Returns: how many partitions must wait: 0 when it is not the time to rebalance, `nil` when the limit of moves
-    ///   is reached, so that this was not examined.
+    /// Rebalances only while the cluster is stable: all nodes are up, and every partition has a leader in its newest
+    /// membership.
+    /// - Returns: how many partitions must wait. It is 0 if the cluster is not stable, and `nil` if the limit of moves
+    ///   is reached, so that the balance was not examined.
     mutating func rebalance() -> Int? {
         guard inFlight < limit else { return nil }
         guard steps.isEmpty, input.yielding.isEmpty, partitions.allSatisfy({ $0.everyone.allSatisfy { isLive($0) } }),
@@ -257,8 +259,8 @@ struct PlannerTurn {
         return waiting
     }
 
-    /// The first map is left as it is, although its numbers may differ by more than one where the number of partitions
-    /// is no multiple of the number of nodes.
+    /// The first map is not rebalanced, although its counts may differ by more than one if the number of partitions is
+    /// not a multiple of the number of nodes.
     private func isFirstMap(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
         let taking = nodes.filter(\.accepts)
         // Any other first map is balanced already, and is expensive to recompute.

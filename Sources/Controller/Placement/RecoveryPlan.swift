@@ -1,14 +1,15 @@
 public import KVProtocols
 
-/// How a cluster continues from what its nodes hold: rule 11 of docs/maintainers/protocol.md. Pure and deterministic.
+/// Plans how a cluster continues from the state that its nodes report (rule 11 of docs/maintainers/protocol.md). Pure
+/// and deterministic.
 ///
-/// Each partition gets a move whose previous set must answer completely: the newest version of each key wins, even if
-/// only one copy is left.
+/// Each partition gets a move in which all previous members must respond. The newest version of each key wins, even if
+/// only one replica has it.
 public struct RecoveryPlan: Hashable, Sendable {
-    /// A node that has reported what it holds.
+    /// A node that has reported its state.
     public struct Witness: Hashable, Sendable {
         public var node: PlacementNode
-        /// Whether the node's folder was restored from an older copy.
+        /// Whether the node's data directory was restored from an older copy.
         public var isPutBack: Bool
         public var holdings: Holdings
         /// Whether it knows that an earlier recovery has dropped it.
@@ -21,22 +22,23 @@ public struct RecoveryPlan: Hashable, Sendable {
         }
     }
 
-    /// The maximum number of nodes in an electorate.
+    /// The maximum number of voting nodes in one membership, including previous members.
     private static let maximumNodes = 32
 
     public private(set) var partitions: [Membership] = []
-    /// The partitions whose newest writes may be missing, because a write quorum of them is not intact.
+    /// The partitions whose newest writes may be missing, because a write quorum of their replicas is not intact.
     public private(set) var incomplete: [Int] = []
-    /// Those of `incomplete` without a complete replica, however old. Any of their keys may be missing.
+    /// The partitions in `incomplete` that have no complete replica, not even an old one. Any of their keys may be
+    /// missing.
     package private(set) var lost: [Int] = []
     /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
     package private(set) var withoutQuorum: [Int] = []
-    /// The members of both kinds of partition that the cluster continues without. If one of them still served, two sets
-    /// of members would serve at once.
+    /// The members of the partitions in `incomplete` and `withoutQuorum` that the cluster continues without. If one of
+    /// them were still serving, two member sets would serve concurrently.
     public private(set) var absent: [NodeID] = []
 
     /// - Parameters:
-    ///   - epoch: that of the new memberships, above all known ones.
+    ///   - epoch: the epoch of the new memberships, which is above all known epochs.
     ///   - maps: all known maps, at least one. The newest determines the policy.
     public init(epoch: UInt64, maps: [ClusterMap], witnesses: [Witness]) {
         guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else { return }
@@ -111,7 +113,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         guard let held, held.isQuarantined != true, held.hasRecords || held.membership.contains(node) else {
             return false
         }
-        // A restored directory is judged by the membership from which it dates.
+        // A restored directory is evaluated against the membership that it had when it was copied.
         let own: [Membership] = held.hasRecords || base.isEmpty ? [held.membership] : base + [held.membership]
         return own.allSatisfy { membership in
             guard let previous = membership.previous else { return held.hasRecords || membership.contains(node) }
@@ -121,7 +123,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         }
     }
 
-    /// One membership, unless two controllers gave the same epoch to different ones.
+    /// The memberships with the highest epoch. There is only one, unless two controllers gave that epoch to different
+    /// memberships.
     private static func newest(of known: [Membership]) -> [Membership] {
         let epoch = known.map(\.epoch).max() ?? 0
         var newest: [Membership] = []
@@ -131,8 +134,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         return newest
     }
 
-    /// The membership when all acknowledged writes are there: the members stay the same, and those with intact folders
-    /// supply the data. A member whose folder was restored drops its copy and receives a new one.
+    /// The membership if all acknowledged writes are present. The members stay the same, and those with intact data
+    /// directories supply the data. A member whose directory was restored drops its replica and receives a new one.
     private static func whole(
         _ base: [Membership], epoch: UInt64, quorum: Quorum, sound: [NodeID], restored: Set<NodeID>
     ) -> Membership {
@@ -150,8 +153,8 @@ public struct RecoveryPlan: Hashable, Sendable {
             previousQuorum: .recovery)
     }
 
-    /// The intact replicas supply all data, and the others start empty. Those that responded are previous members
-    /// nevertheless, so that they have left the old membership before the new one commits a write.
+    /// The intact replicas supply all data, and the other replicas start empty. Those that responded are still listed
+    /// as previous members, so that they have left the old membership before the new one commits a write.
     private static func replacing(
         _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], answered: Set<NodeID>
     ) -> Membership {
@@ -165,7 +168,7 @@ public struct RecoveryPlan: Hashable, Sendable {
             previousQuorum: .recovery)
     }
 
-    /// The membership in which every holder supplies its data, and none drops anything.
+    /// The membership in which every node in `holders` supplies its data, and no node drops any data.
     private static func rest(epoch: UInt64, members: [NodeID], holders: [NodeID], quorum: Quorum) -> Membership {
         let previous = Array(holders.prefix(maximumNodes - members.count))
         let nodes = members + previous.filter { !members.contains($0) }

@@ -3,7 +3,7 @@
 package struct ReplicaGaps: Sendable {
     package enum State: Hashable, Sendable {
         case complete
-        /// The replicas differ, and have not been seen equal yet.
+        /// The replicas differ, and have not yet been observed in sync.
         case unknown
         case incomplete
     }
@@ -33,7 +33,8 @@ package struct ReplicaGaps: Sendable {
         }
     }
 
-    /// A partition stays incomplete until its replicas are equal again, so the moves of a rebuild are not planned ones.
+    /// A partition stays incomplete until its replicas are in sync again, so the moves of a rebuild do not count as
+    /// planned.
     package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
         if partition.lacksReplica { return .incomplete }
         if partition.isInSync == true { return .complete }

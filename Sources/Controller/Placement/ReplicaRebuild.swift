@@ -1,7 +1,8 @@
 public import KVProtocols
 
-/// The memberships by which a quarantined replica is rebuilt (rule 15): it leaves its partition and joins again. Both
-/// are ordinary moves, so the replica is wiped only after the other members are proven to hold every committed write.
+/// The memberships by which a quarantined replica is rebuilt (rule 15 of docs/maintainers/protocol.md): it leaves its
+/// partition and joins again. Both steps are ordinary moves, so the replica is wiped only after the other members are
+/// proven to hold every committed write.
 public struct ReplicaRebuild: Sendable {
     private let membership: Membership
     /// The nodes whose replica is quarantined.
@@ -45,7 +46,8 @@ public struct ReplicaRebuild: Sendable {
     /// ever acknowledged by the smaller set alone.
     public func finishing(replicas: Int, mayRejoin: (NodeID) -> Bool) -> Membership {
         let final = membership.finishingMove()
-        // A restarted controller may not have heard of the quarantine yet, so it goes by the number of members.
+        // A restarted controller may not know of the quarantine yet, so an eviction is recognized by the number of
+        // members.
         let evicted = membership.isShrinking ? leaving.filter(mayRejoin) : []
         return final.moving(to: final.members + evicted.prefix(max(0, replicas - final.members.count))) ?? final
     }

@@ -1,6 +1,6 @@
 package import KVProtocols
 
-/// The one rule for whether a node has space for another replica. Moves and their forecasts all use it.
+/// The single rule for whether a node has space for another replica. Moves and their forecasts all use it.
 package struct SpaceBudget: Hashable, Sendable {
     package static let unlimited = SpaceBudget(available: [:], sizes: [])
 
@@ -29,7 +29,8 @@ package struct SpaceBudget: Hashable, Sendable {
         for node in nodes { available[node] = available[node].map { $0 - min($0, sizes[partition]) } }
     }
 
-    /// What remains after the moves in progress. Each counts in full, although a part may be on the disk already.
+    /// The budget that remains after the moves in progress. Each move is charged in full, although part of its data may
+    /// be on the disk already.
     package func afterMoves(in partitions: [Membership]) -> SpaceBudget {
         guard !available.isEmpty else { return self }
         var rest: SpaceBudget = self

@@ -1,9 +1,9 @@
 package import KVProtocols
 
-/// The rule of `isolate_zones`: no change adds a replica to a zone that its set already uses. A set that was crowded
-/// before may stay so, because shrinking it would be worse.
+/// The rule of `isolate_zones`: no change adds a replica to a zone that its set already uses. A set that already has
+/// several replicas in one zone may keep them, because shrinking it would be worse.
 package struct ZoneIsolation: Sendable {
-    /// Only the nodes that exclude their siblings.
+    /// The zones of only those nodes that have `excludesSiblings` set.
     private let zones: [NodeID: String]
 
     package init(_ nodes: [PlacementNode]) {
@@ -18,12 +18,13 @@ package struct ZoneIsolation: Sendable {
 
     package func isCrowded(_ set: [NodeID]) -> Bool { set.contains { siblings(of: $0, in: set) > 1 } }
 
-    /// Whether `set` may follow the membership.
+    /// Whether `set` may be the next member set after the membership `old`.
     package func allows(_ set: [NodeID], after old: Membership) -> Bool {
         set.allSatisfy { siblings(of: $0, in: set) <= limit(for: $0, [old.members, old.previous ?? []]) }
     }
 
-    /// Appends candidates until the set has `size` members, without crowding a zone more than one of `models` does.
+    /// Appends candidates until the set has `size` members. A zone may get several members only if it has at least as
+    /// many in one of `models`.
     func fill(_ set: [NodeID], to size: Int, from candidates: [NodeID], like models: [[NodeID]]) -> [NodeID] {
         candidates.reduce(set) { set, node in
             set.count < size && siblings(of: node, in: set) < limit(for: node, models) ? set + [node] : set
@@ -34,7 +35,7 @@ package struct ZoneIsolation: Sendable {
         models.reduce(1) { max($0, siblings(of: node, in: $1)) }
     }
 
-    /// The members in the node's zone, including the node itself.
+    /// The number of members in the node's zone, including the node itself.
     private func siblings(of node: NodeID, in set: [NodeID]) -> Int {
         zones[node].map { zone in set.count { zones[$0] == zone } } ?? 0
     }

@@ -1,14 +1,14 @@
 internal import CAssets
 
-/// The web page of the controller: static files, compiled into the binary from `Assets`.
+/// The controller's web console: static files, compiled into the binary from `Assets`.
 ///
-/// Everything is relative to the address that serves it, loads nothing from elsewhere and contains no inline script or
-/// style, so it works under `Content-Security-Policy: default-src 'self'` and behind any prefix of a proxy. The page
-/// reads the cluster's state and events from `GET /stream?changes=true`; docs/console.md says what it shows.
+/// All URLs are relative to the address that serves the console. It loads nothing from elsewhere and contains no inline
+/// script or style, so it works under `Content-Security-Policy: default-src 'self'` and behind any proxy prefix. It
+/// reads the cluster's state and events from `GET /stream?changes=true`. docs/console.md describes its contents.
 public enum WebUI {
-    /// One file of the page, as it is to be served.
+    /// One file of the console, ready to be served.
     public struct Asset: Sendable {
-        /// Absolute path of the URL, such as `/main.js`. Plain ASCII, nothing in it needs percent-encoding.
+        /// The absolute URL path, such as `/main.js`. It is plain ASCII and needs no percent-encoding.
         public let path: String
         /// Value of `Content-Type`.
         public let contentType: String
@@ -49,7 +49,7 @@ public enum WebUI {
         }
     }
 
-    /// FNV-1a of 64 bits. The tag tells versions of our own files apart; it does not have to resist an attacker.
+    /// A 64-bit FNV-1a hash. The tag only distinguishes versions of our own files, so it need not resist an attacker.
     static func etag(_ bytes: [UInt8]) -> String {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in bytes {

@@ -1,9 +1,10 @@
 package import KVDocuments
 import KVProtocols
 
-/// Every step that the status, `kv recover` and the console recommend in an incident. Other messages only point here.
+/// Every step that the status, `kv recover` and the console recommend in an incident. Other messages only refer to
+/// these steps.
 ///
-/// No step for bringing back a node can create a cluster, or lets a dropped node serve its old data. The generated
+/// No step that brings back a node can create a cluster, or let a dropped node serve its old data. The generated
 /// operator in Tests/System/Operator follows the steps that its incidents call for.
 package struct Advice {
     typealias Command = AdviceDocument.Command
@@ -12,7 +13,7 @@ package struct Advice {
     private static let maximumURLs = 3
 
     let view: ClusterView
-    /// The map that the steps refer to, which is not yet the view's during a recovery.
+    /// The map that the steps refer to. During a recovery, `view` does not have this map yet.
     let map: ClusterMap
     /// The members that are known to be running.
     let running: [NodeID]
@@ -23,7 +24,7 @@ package struct Advice {
     func restart(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
         let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
-        // Without a controller, an empty node counts as down whatever its network does, and a later step applies.
+        // Without a controller, a wiped node counts as down even if its network works, and a later step applies to it.
         let runs: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
         guard !view.isJoined(node) else {
             let text =
@@ -116,7 +117,8 @@ package struct Advice {
                 + "changes nothing yet", [Command("kv recover")])
     }
 
-    /// It is limited to the lost partitions, because elsewhere it would bring back keys that were deleted since.
+    /// The restore is limited to the lost partitions, because in other partitions it would bring back keys that were
+    /// deleted after the snapshot.
     static func restore(_ lost: [Int]) -> AdviceDocument {
         AdviceDocument(
             when: .hasBackup, [],
@@ -125,7 +127,7 @@ package struct Advice {
             [command(["snapshot", "restore", "--partitions", Wording.ranges(lost, separator: ","), "FILE"])])
     }
 
-    /// For nodes that a recovery has dropped: the cluster that they know of is elsewhere.
+    /// The step for nodes that a recovery has dropped: their cluster continues on other nodes, including `witness`.
     func follow(_ witness: NodeInfo) -> AdviceDocument {
         let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map { Self.status(at: $0, view.settings) }
         return AdviceDocument(
@@ -144,7 +146,7 @@ package struct Advice {
 
     // MARK: Without a cluster map
 
-    /// For a `kv status` that no process responds to.
+    /// The steps for a `kv status` that no process responds to.
     package static var withoutResponse: [AdviceDocument] {
         let commands: [Command] = [
             command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
@@ -180,14 +182,14 @@ package struct Advice {
         return [new, existing]
     }
 
-    /// For a wiped node that only this joined node contacts.
+    /// The step for a wiped node that is contacted only by the joined node `name`.
     package static func trust(_ name: String, at address: String, _ settings: ControllerSettings) -> AdviceDocument {
         AdviceDocument(
             when: .isMember, [name], "If kv nodes against another node lists \(name), let this node join through it",
             [command(["bootstrap", "--from", name, "--url", url(address, settings)])])
     }
 
-    // MARK: Words
+    // MARK: Formatting
 
     /// Earlier releases lack `kv rejoin`, and cannot join with a second invitation.
     private static func requiredRelease(on node: NodeInfo) -> String {

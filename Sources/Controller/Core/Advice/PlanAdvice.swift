@@ -1,7 +1,7 @@
 package import KVDocuments
 import KVProtocols
 
-/// Says what a recovery loses, and selects the steps before and after it.
+/// Describes the data loss of a recovery, and selects the steps before and after it.
 package struct PlanAdvice {
     private let plan: RecoveryDocument
     private let request: RecoveryRequest
@@ -24,7 +24,8 @@ package struct PlanAdvice {
         }
     }
 
-    /// A node that is no longer in the map has only its number, as in `node 3`. A name has no space.
+    /// The nodes to stop that are no longer in the map, and are listed by ID, as in `node 3`. A node name never
+    /// contains a space.
     private var numbered: [String] { plan.mustBeOff.filter { $0.contains(" ") } }
 
     /// Explains the nodes to stop that have no name, if there are any.

@@ -4,7 +4,7 @@ import KVProtocols
 
 /// Selects the steps for `GET /health`.
 struct StatusAdvice {
-    /// The steps for further nodes appear as these return.
+    /// The maximum number of nodes that get steps. The steps for further nodes appear as the first ones return.
     private static let maximumNodes = 8
 
     let view: ClusterView
@@ -23,7 +23,7 @@ struct StatusAdvice {
         if !view.leftBehind.isEmpty { return leftBehind(advice) }
         let down: [NodeRecord] = view.orderedMembers.filter { !view.detector.isLive($0.id) && !$0.isRemoving }
         let dropped: [NodeInfo] = Array((map.dropped ?? []).prefix(Self.maximumNodes))
-        // An outdated map would name the wrong nodes, and the recovery names those that it needs.
+        // An outdated map would name the wrong nodes. The recovery plan names the nodes that it needs.
         if isStateOutdated { return [Advice.plan(without: [])] }
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { bringBack($0, advice) }
         // Only a controller can admit a new member.
@@ -60,7 +60,7 @@ struct StatusAdvice {
         if admission.superseded.contains(node.name), admission.rejections[node.name] != nil {
             return [advice.replace(node.info)]
         }
-        // A process that sends heartbeats has a reason of its own, which a restart would not remove.
+        // A process that sends heartbeats is down for a separately reported reason, which a restart would not fix.
         guard !admission.rejections.wasRejected(node.name, after: view.now - view.settings.failAfterMilliseconds),
             view.detector.status(of: node.id)?.isFailing != true, view.blockage(of: node.id) == nil
         else { return [] }

@@ -24,7 +24,7 @@ struct ControlPortMonitor {
     private var tenure = Tenure()
     private var cooldownEnd = Int.min
 
-    /// The peers whose silence must not count as a failure.
+    /// The peers whose missing heartbeats must not count as a failure.
     var exempt: Set<NodeID> { tenure.exempt }
     /// The peers that cannot reach the control port. Empty unless they are the majority of the connected ones.
     var blocked: [NodeID] { tenure.blocked }

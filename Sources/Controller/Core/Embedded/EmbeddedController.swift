@@ -20,7 +20,7 @@ package actor EmbeddedController {
 
     /// - Parameters:
     ///   - mayFound: whether this node creates the cluster if none of the configured nodes belongs to one.
-    ///   - transfer: asks the node to transfer the leadership of the system partition to this replica.
+    ///   - transfer: makes the node transfer leadership of the system partition to the given replica.
     package init(
         name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
         transfer: @escaping @Sendable (NodeID) -> Void
@@ -62,8 +62,7 @@ package actor EmbeddedController {
     /// See `Heartbeat.hearsCluster`.
     package var hearsCluster: Bool { core.hearsCluster }
 
-    /// See `Heartbeat.dropClaimants`.
-    /// Every heartbeat needs them, so this does not wait for the controller's queue.
+    /// See `Heartbeat.dropClaimants`. Every heartbeat needs this value, so it does not wait for the controller's queue.
     nonisolated package var dropClaimants: [String] { claimants.locked { $0 } }
 
     /// - Parameter member: see `Advice.withoutMap`.
@@ -73,7 +72,8 @@ package actor EmbeddedController {
     /// - Throws: `.conflict` unless this is the first node of the configuration.
     package func bootstrap() throws(ControllerError) -> BootstrapProgress { try core.bootstrap() }
 
-    /// Takes every heartbeat that reaches this node. An inactive node relays its map, or founds the cluster.
+    /// Handles every heartbeat that reaches this node. If the controller is not active here, the node relays its map or
+    /// creates the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
     nonisolated package func heartbeat(_ heartbeat: Heartbeat) async throws(ControllerError) -> HeartbeatReply {
         if !isActive { await standby.hear(heartbeat) }

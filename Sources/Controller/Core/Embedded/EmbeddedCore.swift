@@ -13,8 +13,8 @@ package final class EmbeddedCore {
         case leading(ControllerCore, SystemPersistence)
     }
 
-    /// The pause after a takeover that has blocked for this long and failed. Otherwise each waiting call would try
-    /// again, and they would queue up without bound.
+    /// The pause after a takeover that blocked for at least this long and then failed. Without it, each waiting call
+    /// would retry the takeover, and calls would queue up without bound.
     private static let takeoverPauseMilliseconds: Int = 1_000
 
     private let name: String
@@ -29,7 +29,7 @@ package final class EmbeddedCore {
     private var port = ControlPortMonitor()
     /// Takes precedence over the role, because the recovery's fence ends all leadership.
     private var recovering: ControllerCore?
-    /// The result of founding or recovering, until this node has saved it.
+    /// The map that results from creating or recovering the cluster, until this node has saved it.
     private var seedMap: ClusterMap?
     /// The cluster that each sender claims. Lets a node without data recover the cluster of its peers.
     private var peersClusters: [String: UInt64] = [:]
@@ -124,25 +124,28 @@ package final class EmbeddedCore {
             peersClusters[heartbeat.name] = heartbeat.cluster
         }
         if let recovering {
-            // Its state may be stale, so it only sends the recovery's requests.
+            // The recovering core's state may be stale, so it sends only the recovery's requests.
             var reply = try recovering.heartbeat(heartbeat)
             reply.ballot = .zero
             return reply.fence == nil ? MapRelay.hold(heartbeat) : reply
         }
         if let core = active() { return try judge(heartbeat, by: core) }
         let status = system.status
-        // A node that is still connected has not moved, so another address would be that of a copy.
+        // A node that is still connected has not changed its address, so a different address would belong to a copy of
+        // the node.
         if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
             system.notePeer(heartbeat)
         }
-        // A founder that forgot its first map in a crash could not tell the nodes without it to wait for it.
+        // The founder shares its first map only after saving it. If it lost the map in a crash, it could not make the
+        // nodes without that map wait for it.
         let isPrivate = founding.isPossible && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
         guard founding.isPossible else { throw .notActive }
         return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
     }
 
-    /// Handles a heartbeat whose sender has dropped this node. No controller here may judge such a sender.
+    /// Handles a heartbeat whose sender has dropped this node in a recovery, and returns whether it was one. No
+    /// controller on this node may send such a sender a verdict.
     private func reportsDrop(_ heartbeat: Heartbeat) -> Bool {
         let status: SystemStatus = system.status
         guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
@@ -179,7 +182,7 @@ package final class EmbeddedCore {
     }
 
     private func judge(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
-        // A newer map is an alarm only if no other controller has taken over.
+        // A newer map should raise an alarm only if no other controller has taken over.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
         // The other verdicts make a node stop voting or give up its data, so they must not come from a stale state.
@@ -225,7 +228,7 @@ package final class EmbeddedCore {
         logger.notice("controller stopped on this node")
     }
 
-    // MARK: Founding
+    // MARK: Cluster creation
 
     package func bootstrap() throws(ControllerError) -> BootstrapProgress {
         if let first = settings.nodes.first, first != name {
@@ -283,7 +286,8 @@ package final class EmbeddedCore {
         return document
     }
 
-    /// A plan must not count the data of a running peer as lost. Such a peer probably has a controller.
+    /// A plan must not count the data of a running peer as lost. A connected peer that sends no heartbeats here has
+    /// probably found a controller.
     private func requireWholeView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
         let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }

@@ -3,7 +3,7 @@ import KVProtocols
 
 /// What a node without a map shows in place of the cluster's status.
 package struct FoundingStatus: Sendable {
-    /// Why it will not become part of a new cluster, even if all configured nodes are running.
+    /// Why the node will not become part of a new cluster, even if all configured nodes are running.
     package let obstacle: String?
     /// The configured nodes that it is waiting for.
     package let awaited: [String]
@@ -30,7 +30,7 @@ struct Founding {
     /// Long enough for a node's search for its controller to time out and begin again.
     private let wait: Int
     private var earliest: Int = 0
-    /// The last node of an existing cluster that sent a heartbeat here, and the last that reported one.
+    /// The last node of an existing cluster that sent a heartbeat here, and the last node that reported such a cluster.
     private var member: (name: String, at: Int)?
     private var witness: (name: String, at: Int)?
 
@@ -59,7 +59,8 @@ struct Founding {
 
     func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
 
-    /// The existing cluster may reach only this node, which must then tell the founder.
+    /// Whether an existing cluster has recently sent a heartbeat here. That cluster may reach only this node, which
+    /// must then report it to the founder.
     func hearsCluster(now: Int) -> Bool { member.map { now < $0.at + wait } ?? false }
 
     /// Why no cluster is created even if all configured nodes are running.
@@ -85,7 +86,8 @@ struct Founding {
             member = (heartbeat.name, now)
             end()
         }
-        // A report only postpones, because it may concern a first map that the founder has lost in a crash.
+        // A report only postpones the creation, because it may concern a first map that the founder has lost in a
+        // crash.
         if heartbeat.hearsCluster == true, isCandidate { (witness, earliest) = ((heartbeat.name, now), now + wait) }
         guard missing.contains(heartbeat.name) else { return }
         missing.removeAll { $0 == heartbeat.name }

@@ -5,7 +5,7 @@ import KVProtocols
 enum MapRelay {
     private static let retryMilliseconds = 50
 
-    /// `nil` unless the sender is a node of the map and has an older one.
+    /// A reply that carries the map; `nil` unless the sender is listed in the map and has an older one.
     static func reply(to heartbeat: Heartbeat, with map: ClusterMap?) -> HeartbeatReply? {
         guard let map, map.system != nil, map.cluster == heartbeat.cluster, map.epoch > heartbeat.mapEpoch,
             map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name
@@ -18,7 +18,7 @@ enum MapRelay {
         return reply
     }
 
-    /// Changes nothing, but keeps the node's heartbeats coming to this process.
+    /// A reply that changes nothing, but makes the node keep sending its heartbeats to this process.
     static func hold(_ heartbeat: Heartbeat) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: heartbeat.cluster, node: heartbeat.node, nextMilliseconds: retryMilliseconds)

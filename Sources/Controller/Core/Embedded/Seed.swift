@@ -2,8 +2,8 @@ import FoundationEssentials
 import KVDocuments
 import KVProtocols
 
-/// The initial content of a system partition. It travels in the map that creates the partition, so the process that
-/// founded, retired or recovered is no longer needed once any node has that map.
+/// The initial content of a system partition. It is carried in the map that creates the partition. Once any node has
+/// that map, the process that created the cluster, retired or ran the recovery is no longer needed.
 struct Seed: Codable {
     private static let maximumEvents = 200
 
@@ -17,7 +17,7 @@ struct Seed: Codable {
     }
 
     init(_ store: StateStore, settings: ControllerSettings) {
-        // The newest event is kept in any case, so that its number is not used again.
+        // The newest event is always kept, so that its ID is not reused.
         let all: [ClusterEvent] = store.events.eventLog.events
         let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }.suffix(Self.maximumEvents)
         let restores: [ClusterEvent] = RestoreReport.unfinished(in: all).filter { $0.id != all.last?.id }

@@ -50,7 +50,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
-    /// Whether a node's file has other settings than these. Invited, admitted and removed names do not matter.
+    /// Whether the settings in a node's configuration file differ from these. Invited, admitted and removed names are
+    /// ignored.
     func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
         // A node with a control port sends the text of its settings within seconds.
@@ -78,10 +79,10 @@ struct SharedSettings: Hashable, Sendable, Codable {
 }
 
 extension ControllerSettings {
-    /// Identifies the settings on which all configuration files must agree before an embedded controller applies them.
+    /// Identifies the settings that must match in all configuration files before an embedded controller applies them.
     package var checksum: UInt32 { SharedSettings(self).checksum }
 
-    /// Those settings, for `Heartbeat.settings`.
+    /// The shared settings as JSON, for `Heartbeat.settings`.
     package func sharedText() throws(StorageError) -> String {
         String(decoding: try StateCoding.encode(SharedSettings(self)), as: UTF8.self)
     }

@@ -19,8 +19,9 @@ final class SystemPersistence: StatePersistence {
     static let headRecord = 0
     private static let positionsRecord = 1
     private static let eventRecords = 2..<2 + Int(EventLog.segments)
-    /// Saving the positions appends three entries to the journals, and a few more when peers save each other's
-    /// marks. Without a tolerance, an idle cluster would write forever.
+    /// The number of entries by which a journal position may advance without being saved. Saving the positions appends
+    /// three entries to the journals, and a few more when peers save each other's marks. Without a tolerance, an idle
+    /// cluster would never stop writing.
     private static let positionTolerance: UInt64 = 8
 
     private(set) var revocation: ControllerError?

@@ -8,7 +8,7 @@ struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
 
-    /// The number of replicas if this many nodes can each take one.
+    /// The number of replicas if `hosts` nodes can each hold one.
     static func size(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
 
     /// The membership of a new partition; `nil` if there is no node for it.
@@ -67,7 +67,7 @@ struct SystemPlanner {
 
     private func isLive(_ id: NodeID) -> Bool { nodes.contains { $0.id == id && $0.condition.isLive } }
 
-    /// How many zone levels, such as `rack2` and `rack2/m7`, the node shares with the others.
+    /// How many zone levels, such as `rack2` and `rack2/m7`, the node shares with the nodes in `others`.
     private static func overlap(_ node: MovePlanner.Node, _ others: some Sequence<MovePlanner.Node>) -> Int {
         others.reduce(0) { sum, other in
             sum + zip(node.zone.split(separator: "/"), other.zone.split(separator: "/")).prefix { $0 == $1 }.count

@@ -25,8 +25,8 @@ struct SystemReport {
         ]
     }
 
-    /// See `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that ends it, because
-    /// until then they elect no controller without the previous ones.
+    /// See `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it,
+    /// because until then they cannot elect a controller without the previous replicas.
     func isMoving(_ memory: VerdictMemory) -> Bool {
         guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
         let epoch: UInt64 = memory.epoch(ofSystemIn: map)

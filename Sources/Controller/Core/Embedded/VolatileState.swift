@@ -1,7 +1,8 @@
 import KVDocuments
 import KVProtocols
 
-/// The starting point of a controller that founds or recovers a cluster. Its result becomes durable as a `Seed`.
+/// The initial state of a controller that creates or recovers a cluster. The controller's result becomes durable as a
+/// `Seed`.
 struct VolatileState: StatePersistence {
     var content = StoredState()
 

@@ -5,13 +5,14 @@ import KVProtocols
 struct AuditEvents {
     let store: StateStore
 
-    /// - Returns: `true` if the sender may forget the heartbeat's records, and otherwise `nil`.
+    /// - Returns: `true` if the sender may discard the heartbeat's audit records, and otherwise `nil`.
     func record(from heartbeat: Heartbeat) -> Bool? {
         guard let records = heartbeat.audit, heartbeat.cluster == store.state.cluster else { return nil }
         return records.prefix(AuditRecord.batchSize).allSatisfy(record) ? true : nil
     }
 
-    /// - Returns: `false` if this controller's events are not those of the cluster, so that the record must wait.
+    /// - Returns: `false` if this controller does not keep the cluster's event log, so that the record must be retried
+    ///   later.
     func record(_ record: AuditRecord) -> Bool {
         guard let map = store.clusterMap, !store.isRetired else { return false }
         let record = record.truncated
@@ -30,7 +31,7 @@ struct AuditEvents {
         return true
     }
 
-    /// The client's text comes last, so that it cannot pass for another part of the message.
+    /// The client's text comes last, so that it cannot be mistaken for another part of the message.
     private static func message(of record: AuditRecord) -> String {
         let token = record.token.map { " by the token \($0)" } ?? ""
         let outcome = record.outcome == "ok" ? "" : " (outcome \(record.outcome))"

@@ -1,26 +1,26 @@
 import KVDocuments
 import KVProtocols
 
-/// The last events.
+/// The most recent events.
 ///
-/// Events are stored in segments of a hundred, so that a new one rewrites little.
+/// Events are stored in segments of 100, so that adding one rewrites little data.
 struct EventLog {
     static let capacity = 1000
-    /// Routine audit events have this much space of their own.
+    /// The separate capacity for routine audit events.
     static let routineCapacity = 200
     static let segmentLength: UInt64 = 100
-    /// Part of the stored format. A segment holds all events whose numbers map to it.
+    /// The number of segments, which is part of the stored format. A segment holds all events whose IDs map to it.
     static let segments: UInt64 = 11
 
     private(set) var events: [ClusterEvent] = []
-    /// Segments that differ from what is stored.
+    /// The segments with unsaved changes.
     private(set) var dirty: Set<UInt64> = []
     private var nextID: UInt64 = 1
 
     init() {}
 
-    /// Continues a stored log. Events of the last second before a crash may have been seen but not stored, so their
-    /// numbers are not reused.
+    /// Continues a stored log. Clients may have seen events of the last second before a crash that were never stored,
+    /// so their IDs are not reused.
     init(stored: [ClusterEvent]) {
         let ordered: [ClusterEvent] = stored.sorted { $0.id < $1.id }
         var routine: [ClusterEvent] = []
@@ -43,7 +43,7 @@ struct EventLog {
         (event.code, event.audit) = (code, audit)
         nextID += 1
         events.append(event)
-        // The stored copy of a removed event goes with the next write of its segment, or is dropped on loading.
+        // The stored copy of a removed event is deleted by the next write of its segment, or is dropped on loading.
         if event.isRoutine {
             Self.trimRoutine(&events)
         } else if events.count(where: { !$0.isRoutine }) > Self.capacity,
@@ -73,7 +73,7 @@ struct EventLog {
         dirty.subtract(segments)
     }
 
-    /// Up to `limit` events with numbers above `after`, oldest first; without `after`, the newest ones.
+    /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.
     func page(after: UInt64?, limit: Int) -> [ClusterEvent] {
         guard let after else { return Array(events.suffix(max(0, limit))) }
         // This log never issued such an ID: the reader saw a log that has since been lost, so every event is new to it.
@@ -87,7 +87,7 @@ extension ClusterEvent {
 }
 
 extension ClusterEvent.Kind {
-    /// For the log.
+    /// The name of the event kind in log lines.
     var words: String {
         switch self {
         case .rereplicationStarted: "re-replication started"

@@ -20,7 +20,7 @@ struct Bootstrap {
     /// Why no cluster is created, however many nodes are running.
     func obstacle(_ view: ClusterView) -> String? {
         if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
-        // A founder has rules of its own for these reports.
+        // The founder of a cluster with an embedded controller handles these reports in `Founding`.
         if view.settings.mode == .separate,
             let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hearsCluster == true })
         {
@@ -39,7 +39,8 @@ struct Bootstrap {
 
     mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
 
-    /// Waits for all configured nodes; after a while for as many as a replica set and a majority need.
+    /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, enough nodes for
+    /// both a replica set and a majority suffice.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
         guard view.clusterMap == nil, let firstContact, !store.isReadOnly, obstacle(view) == nil else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
@@ -50,7 +51,7 @@ struct Bootstrap {
             ? policy.replicas : max(min(policy.replicas, view.settings.nodes.count), view.settings.nodes.count / 2 + 1)
         let waited = now - max(firstContact, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
         guard isComplete || waited && present.count >= needed && view.settings.mode != .founding else { return }
-        // All present nodes must know the new level.
+        // All present nodes must support the new cluster's level.
         let level = min(
             ClusterLevel.newest, present.map { view.reports[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
         let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation

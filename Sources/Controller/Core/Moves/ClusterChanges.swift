@@ -40,7 +40,8 @@ struct ClusterChanges {
         }
     }
 
-    /// Puts the wanted policy into force, once every node takes quorum sizes from the memberships.
+    /// Applies the desired policy, once the cluster level guarantees that every node takes quorum sizes from the
+    /// memberships.
     func adoptPolicy() {
         guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.wantedPolicy else {
             return
@@ -69,7 +70,7 @@ struct ClusterChanges {
             guard var next = map else { return }
             next.level = ClusterLevel.newest
             next.formerPolicy = next.unsizedPolicy
-            // The quorum sizes in force are recorded before any of them may change.
+            // Record the current quorum sizes in the memberships before any of them can change.
             next.partitions = next.partitions.map { $0.sized(by: next.unsizedPolicy) }
             map = next
         }

@@ -32,7 +32,7 @@ struct Drains {
             guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
             map?.nodes[position].isDraining = false
         }
-        // It was reported as safe to stop, and its stop may not have been noticed yet.
+        // The node was reported as safe to stop, so it may have been stopped without the controller noticing yet.
         if node.isDrained { monitor.expectStop(of: node.id) }
         let held = monitor.view.holding(node.id)
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
@@ -42,8 +42,8 @@ struct Drains {
             node: name, figures ?? ClusterEvent.Figures(partitions: 0))
     }
 
-    /// - Parameter afterStop: whether the drained node stays a member while it runs. A later request can hasten a
-    ///   removal, but not defer it.
+    /// - Parameter afterStop: whether the drained node stays a member until it stops. A later request can make a
+    ///   deferred removal immediate, but not the reverse.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
         if store.clusterMap != nil, monitor.view.isAwaited(name) { return try removeAwaited(name) }
         let node = try monitor.view.member(name)
@@ -98,7 +98,8 @@ struct Drains {
 
     func endDrains(_ map: ClusterMap, now: Int, onRemoval: (String) -> Void) {
         for record in store.state.members where record.isDraining {
-            // The end of the task is saved after `isDrained`, so a controller that stops in between leaves the task.
+            // The end of the task is saved after `isDrained`, so a controller that stops in between leaves the task
+            // behind.
             let hasTask = store.state.work.contains { $0.kind == .drain && $0.node == record.id }
             let removes: Bool =
                 record.isRemoving && !(record.isRemovalDeferred == true && monitor.detector.isLive(record.id))

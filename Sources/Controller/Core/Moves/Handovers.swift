@@ -3,11 +3,11 @@ import KVProtocols
 /// The nodes that an operator is about to stop, and whose leadership moves to their peers.
 struct Handovers {
     private struct Yield: Hashable {
-        /// The node's boot counter when it was asked to hand over. The request holds until a new process reports a
+        /// The node's boot counter when the transfer was requested. The request applies until a new process reports a
         /// higher one.
         var boot: UInt64
         var until: Int
-        /// Whether its clients are to turn to others: see `farewell`.
+        /// Whether the node's clients should switch to other nodes. See `farewell`.
         var sendsClientsAway = false
     }
 
@@ -29,8 +29,9 @@ struct Handovers {
         return Set(active.keys)
     }
 
-    /// The reason to refuse a node that is about to be stopped. Programs of level 5 close their clients' connections
-    /// even while a request is in progress; a refused one answers 503 first, so that clients turn to other nodes.
+    /// The reason for rejecting a node that is about to be stopped. Binaries of cluster level 5 close their clients'
+    /// connections even while a request is in progress. A rejected node responds with 503 first, so that its clients
+    /// switch to other nodes.
     func farewell(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         guard heartbeat.level == nil, heartbeat.leading.isEmpty, nodes(view).contains(heartbeat.node),
             yielding[heartbeat.node]?.sendsClientsAway == true

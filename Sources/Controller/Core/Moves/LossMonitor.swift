@@ -16,7 +16,7 @@ struct LossMonitor {
 
     mutating func watchForLosses(_ view: ClusterView, now: Int) {
         guard let map = view.clusterMap else { return }
-        // The holders of replicas matter only while a node is down.
+        // Which nodes have replicas matters only while a node is down.
         let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
         let holders = isAllUp ? [] : Set(map.partitions.flatMap(\.everyone))
         var losses: [LossAlarm.Loss] = []
@@ -54,11 +54,11 @@ struct LossMonitor {
         }
     }
 
-    /// Records a person's statement that nodes lost at once will not return soon: their replicas are to be replaced, as
-    /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
-    /// restart.
+    /// Records an operator's confirmation that the nodes that failed together will not return soon. Their replicas are
+    /// then rebuilt in the partitions that still have a quorum. These nodes raise no further alarm until they have been
+    /// up again, even if the controller restarts.
     /// - Returns: the names of those nodes.
-    /// - Throws: `ControllerError.conflict` when there is no such alarm, and the errors of `StateStore.commit`.
+    /// - Throws: `ControllerError.conflict` if there is no such alarm, and the errors of `StateStore.commit`.
     mutating func acknowledgeAlarm(_ view: ClusterView) throws(ControllerError) -> [String] {
         let names = alarm.nodes.map(view.name)
         var next = alarm
@@ -77,7 +77,7 @@ struct LossMonitor {
         return names
     }
 
-    /// Stores acknowledged losses, so that a restart does not repeat their alarm.
+    /// Stores the acknowledged failures, so that a restart does not raise their alarm again.
     private func keepAcknowledged() {
         guard store.state.acknowledged != alarm.acknowledged else { return }
         store.commitLater { $0.acknowledged = alarm.acknowledged }

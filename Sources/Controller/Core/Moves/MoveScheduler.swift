@@ -21,7 +21,7 @@ struct MoveScheduler {
             repairing: Set(repairing?.map(\.offset) ?? []))
     }
 
-    /// The number of partitions that should move but have not begun to.
+    /// The number of partitions that should move but have not started yet.
     var waiting: Int { planner.waiting }
     var shortage: SpaceShortage { planner.shortage }
 
@@ -63,11 +63,12 @@ struct MoveScheduler {
         guard let map = view.clusterMap else { return nil }
         let nodes = view.orderedMembers.map { record in
             var condition = view.detector.status(of: record.id)?.condition ?? .lost
-            // A node that is being removed is not waited for.
+            // Do not wait for the return of a node that is being removed.
             if record.isRemoving, !condition.isLive { condition = .lost }
             // After a restart of the controller a node counts as up only once it has sent a heartbeat.
             if condition.isLive, view.reports[record.id] == nil { condition = .down }
-            // A node without disk space keeps its replicas and gets no more, like a suspect one.
+            // A degraded node, such as one with a full disk, keeps its replicas but receives no new ones, like a
+            // suspect node.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
             // Moving two replicas of a partition to nodes that have just stopped would cost it its quorum.
             if condition == .up, view.detector.expectsStop(of: record.id) { condition = .suspect }
@@ -103,8 +104,8 @@ struct MoveScheduler {
         return replicas
     }
 
-    /// Whether a leader reports that all new members of a partition hold everything. The next step is then in the
-    /// answer to the heartbeat, and need not wait for the next tick. O(partitions that the node leads).
+    /// Whether a leader reports that all new members of a partition have every record. The next step is then sent in
+    /// the reply to this heartbeat, without waiting for the next tick. O(partitions that the node leads).
     static func endsMove(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         guard let partitions = view.clusterMap?.partitions else { return false }
         return heartbeat.leading.contains { leading in

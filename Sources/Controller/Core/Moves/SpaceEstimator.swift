@@ -1,10 +1,11 @@
 import KVPlacement
 import KVProtocols
 
-/// Estimates the space that moves need, and notices those that do not fit after all.
+/// Estimates the disk space that moves need, and detects moves that run out of space despite the estimate.
 ///
-/// Nodes know only their total size, so a partition is assumed to be as large as the average one on its nodes. One
-/// with a Redis database or a popular hash tag is larger. Each move that runs out of space raises its estimate.
+/// Nodes know only their total size, so a partition is assumed to be as large as the average partition on its nodes. A
+/// partition with a Redis database or a popular hash tag is larger. Each move that runs out of space raises the
+/// estimate for its partition.
 struct SpaceEstimator {
     private struct Move {
         let epoch: UInt64
@@ -14,16 +15,18 @@ struct SpaceEstimator {
         var outOfSpace: Set<NodeID>?
     }
 
-    /// The milliseconds that a node's report can lag, or that it may take a flush to return space.
+    /// How long a node's report can lag, or a flush can take to free space, in milliseconds.
     private static let patience: Int = 3_000
     /// Raised estimates expire, because the lack of space may have had another cause.
     private static let memoryMilliseconds: Int = 3_600_000
     private static let largestSize: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
-    /// The new replicas that their nodes' reports may not include yet, with the bytes available before each.
+    /// The new replicas that their nodes' reports may not include yet, each with the bytes that were available before
+    /// it arrived.
     private var arrivals: [(partition: Int, node: NodeID, available: UInt64, at: Int)] = []
-    /// By partition, relative to the average, so that an estimate shrinks when keys are deleted.
+    /// The raised size estimates, by partition. They are multiples of the average, so that an estimate shrinks when
+    /// keys are deleted.
     private var factors: [Int: Double] = [:]
     private var raisedAt: Int = 0
 
@@ -57,13 +60,14 @@ struct SpaceEstimator {
             guard let node = exhausted.min(), view.now - since >= Self.patience || view.reports[node]?.isFull == true
             else { continue }
             moves[index]?.outOfSpace = Set(exhausted)
-            // A recovery starts its moves without an estimate, so that was not too low.
+            // A recovery starts its moves without an estimate, so a low estimate was not the cause.
             guard partitions[index].previousQuorum != .recovery else { continue }
             raisedAt = view.now
             let factor: Double = factors[index] ?? 1
             let share: Double =
                 Double(move.available[node] ?? 0) / Double(moves.values.count { $0.available[node] != nil })
-            // Another program may have taken the space, but no partition is larger than a node that holds it.
+            // Another process may have used the space, so the estimate is capped: no partition is larger than all the
+            // data of a node that holds it.
             let limit: Int = partitions[index].previous?.map(view.holding).max() ?? 1
             factors[index] = max(2 * factor, min(1.25 * share / max(1, averages(view)[index]), Double(limit)))
         }
@@ -77,7 +81,7 @@ struct SpaceEstimator {
             if let bytes = report.bytesForMoves, Double(bytes) <= total { available[node] = Self.rounded(bytes) }
         }
         guard !available.isEmpty else { return .unlimited }
-        // The tenth covers the rounding, and the usual differences between partitions.
+        // The extra 10% covers the rounding, and the usual differences between partitions.
         let sizes: [UInt64] = averages(view).enumerated().map { index, average in
             Self.rounded(UInt64(min(1.1 * average * (factors[index] ?? 1), Self.largestSize)))
         }
@@ -103,7 +107,7 @@ struct SpaceEstimator {
         }
     }
 
-    /// Keeps six bits, because every change of the planner's input makes it run again.
+    /// Keeps the six most significant bits, because every change of the planner's input makes the planner run again.
     private static func rounded(_ bytes: UInt64) -> UInt64 {
         let shift: Int = max(0, bytes.bitWidth - bytes.leadingZeroBitCount - 6)
         return (bytes >> shift) << shift

@@ -1,15 +1,15 @@
 import KVPlacement
 import KVProtocols
 
-/// Related moves until the last of them has ended, which people see as one task. It is stored, so that a restarted
-/// controller can report the end of a task that an earlier process began.
+/// A group of related moves, which operators see as one task. It lasts until its last move has finished. It is stored,
+/// so that a restarted controller can report the end of a task that an earlier process started.
 struct Work: Hashable, Sendable, Codable {
     enum Kind: String, Hashable, Sendable, Codable {
-        /// Replicas of a lost node get substitutes.
+        /// The replicas of a failed node are rebuilt on other nodes.
         case repair
-        /// A node is emptied.
+        /// All replicas move off a node.
         case drain
-        /// Replicas and leaders are spread evenly.
+        /// Replicas and leaders are rebalanced across the nodes.
         case rebalance
     }
 
@@ -17,13 +17,13 @@ struct Work: Hashable, Sendable, Codable {
     /// The node that loses its replicas; 0 for rebalancing.
     let node: NodeID
     let name: String
-    /// In milliseconds since 1970, so that the next process can use it.
+    /// The start time in milliseconds since 1970, so that the next process can use it.
     let begunAt: Int
-    /// The start, by this process's monotonic clock.
+    /// The start time by this process's monotonic clock.
     var startedAt: Int
-    /// The number of partitions at the beginning; for rebalancing, of those that have begun to move.
+    /// The number of partitions at the start. For rebalancing, the number that have started to move.
     var partitions: Int
-    /// The keys that completed moves have copied, as far as leaders reported them.
+    /// The number of keys that completed moves have copied, as far as leaders have reported them.
     var keys: UInt64 = 0
     var bytes: UInt64 = 0
     /// When the next progress report is due.
@@ -64,7 +64,7 @@ struct MoveSpeed {
     struct Entry: Hashable {
         var epoch: UInt64
         var ballot: Ballot
-        /// The number of keys in the first report.
+        /// The number of keys copied at the first report.
         var firstKeys: UInt64
         var firstAt: Int
         var latest: Heartbeat.Progress
@@ -75,20 +75,20 @@ struct MoveSpeed {
 
     mutating func heard(_ leading: Heartbeat.Leading, now: Int) {
         let old = entries[leading.partition]
-        // Without progress the last figures stay, as the end of the move counts them.
+        // If the heartbeat has no progress, keep the last report, because it is counted when the move finishes.
         guard let progress = leading.progress else { return }
         if let old, (old.epoch, old.ballot) > (leading.epoch, leading.ballot) { return }
         var entry = Entry(
             epoch: leading.epoch, ballot: leading.ballot, firstKeys: progress.keys, firstAt: now, latest: progress,
             latestAt: now)
-        // A walk that has restarted is measured from its new beginning.
+        // A walk (the leader's scan of the partition) that has restarted is measured from its new start.
         if let old, (old.epoch, old.ballot) == (leading.epoch, leading.ballot), old.latest.keys <= progress.keys {
             (entry.firstKeys, entry.firstAt) = (old.firstKeys, old.firstAt)
         }
         entries[leading.partition] = entry
     }
 
-    /// The estimated milliseconds until the walk ends, from its speed so far; `nil` while there is no measurement.
+    /// The estimated milliseconds until the walk finishes, from its speed so far; `nil` while there is no measurement.
     func millisecondsLeft(_ partition: PartitionID, epoch: UInt64) -> Int? {
         guard let entry = entries[partition], entry.epoch == epoch else { return nil }
         let (keys, time) = (entry.latest.keys - entry.firstKeys, entry.latestAt - entry.firstAt)
@@ -97,7 +97,7 @@ struct MoveSpeed {
         return left < 1e12 ? Int(left) : nil
     }
 
-    /// Removes the walk under this membership, and returns its last progress.
+    /// Removes the partition's entry, and returns its last progress if it belongs to this epoch.
     mutating func end(_ partition: PartitionID, epoch: UInt64) -> Heartbeat.Progress? {
         guard let entry = entries.removeValue(forKey: partition), entry.epoch == epoch else { return nil }
         return entry.latest

@@ -4,10 +4,10 @@ import KVProtocols
 /// Estimates the progress of re-replication, drains and rebalancing.
 struct WorkProgress {
     let speed: MoveSpeed
-    /// The number of partitions that should move but have not begun to.
+    /// The number of partitions that should move but have not started yet.
     let waiting: Int
 
-    /// The number of its partitions that have not moved yet.
+    /// The number of the task's partitions that have not moved yet.
     private func partitionsLeft(_ work: Work, _ map: ClusterMap) -> Int {
         switch work.kind {
         case .repair, .drain: map.partitions.count { $0.contains(work.node) }
@@ -32,7 +32,7 @@ struct WorkProgress {
         }
         let elapsed = max(0, now - work.startedAt)
         let rest = max(0, Double(total) - done)
-        // Work that waits, for example for disk space, has no foreseeable end.
+        // A task that is waiting, for example for disk space, has no predictable end.
         let isWaiting = left > 0 && !map.partitions.contains(where: work.includes)
         let estimate = done > 0 && !isWaiting ? rest * Double(elapsed) / done : .infinity
         return PartitionsDocument.Work(

@@ -82,14 +82,13 @@ final class WorkTracker {
     private func countCopied(_ partition: Int, under membership: Membership, leader: NodeID?) {
         let isCopy = membership.members.contains { membership.previous?.contains($0) == false }
         let heard = speed.end(PartitionID(UInt16(partition)), epoch: membership.epoch)
-        // A move that completes between two heartbeats counts as much as the leader's average partition.
+        // A move that completes between two heartbeats is counted with the size of the leader's average partition.
         guard let progress = heard ?? (isCopy ? leader.flatMap(meanPartition) : nil) else { return }
         // Rebalancing would include any move, so it counts only those that belong to no other task.
         let owners = store.state.work.indices.filter { store.state.work[$0].includes(membership) }
         let own = owners.filter { store.state.work[$0].kind != .rebalance }
         for index in own.isEmpty ? owners : own {
-            // The addition wraps, because figures reported by nodes are only for people, and must not stop the
-            // controller.
+            // The addition wraps, because the nodes' statistics are only for display and must not crash the controller.
             store.commitLater { state in
                 state.work[index].keys &+= progress.keys &+ progress.keysLeft
                 state.work[index].bytes &+= progress.bytes &+ progress.bytesLeft
@@ -104,7 +103,7 @@ final class WorkTracker {
             keys: report.keys / held, keysLeft: 0, bytes: report.bytesOnDisk / held, bytesLeft: 0)
     }
 
-    /// Reports the progress of long tasks now and then.
+    /// Periodically logs the progress of long tasks.
     func tellProgress(_ map: ClusterMap, waiting: Int, now: Int) {
         for index in store.state.work.indices where now >= store.state.work[index].tellAt {
             let work = store.state.work[index]
@@ -132,7 +131,7 @@ final class WorkTracker {
         }
     }
 
-    /// Ends a task and returns its figures for the event.
+    /// Ends a task and returns its statistics for the event.
     func end(_ work: Work, partitions: Int, now: Int) -> ClusterEvent.Figures {
         store.commitLater { state in state.work.removeAll { $0.kind == work.kind && $0.node == work.node } }
         return ClusterEvent.Figures(
@@ -164,7 +163,7 @@ final class WorkTracker {
 
     func endRebalance(_ map: ClusterMap, now: Int, isPlannerIdle: () -> Bool) {
         guard let index = work(.rebalance), !map.partitions.contains(where: \.isJoint) else { return }
-        // Between two rounds there is nothing to plan either, but then some leader has not yet adopted the changes of
+        // The planner is also idle between two rounds, but in that case some leader has not yet adopted the changes of
         // the last round.
         let leaders = monitor.view.leaders()
         guard map.partitions.indices.allSatisfy({ leaders[$0]?.epoch == map.partitions[$0].epoch }),

@@ -4,7 +4,7 @@ import KVProtocols
 /// Decides whether the process behind a heartbeat is a member, may become one, or is rejected.
 struct Admission {
     enum Judgement: Equatable {
-        /// The member of that name.
+        /// The process is the member with that name.
         case known
         /// The node has accepted the identity that it was offered.
         case accepted(NodeID)
@@ -13,7 +13,8 @@ struct Admission {
         /// The controller has just started, and other nodes may have data that this node lacks. It must not vote until
         /// that is known.
         case unclear
-        /// The process may be a copy of a node that is still running. With outdated data it must not vote meanwhile.
+        /// The process may be a copy of a node that is still running. If its data is outdated, it must not vote until
+        /// that is decided.
         case postponed(isOutdated: Bool, suspendsLinks: Bool)
         case copy
     }
@@ -24,14 +25,16 @@ struct Admission {
         var boot: UInt64
     }
 
-    /// Identities that were offered and not yet taken, by name.
+    /// The identities that were offered but not yet accepted, by name.
     private var offers: [String: Offer] = [:]
     private var rivals = Rivals()
-    /// Nodes that were refused because their folder is older than what is known of them, and partitions depend on it.
+    /// Nodes that were rejected because their data directory is older than their last known state, and partitions
+    /// depend on that data.
     private var outdated: Set<String> = []
-    /// Nodes that were rejected because a newer data directory has had their name.
+    /// Nodes that were rejected because a newer data directory has since used their name.
     private(set) var superseded: Set<String> = []
-    /// Processes whose folders are not the members' latest, by name, and since when that is known.
+    /// Processes whose data directory is not the member's latest, by name, with the time at which that was first
+    /// noticed.
     private var doubts: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
     private(set) var rejections = Rejections()
 
@@ -49,7 +52,7 @@ struct Admission {
 
     mutating func withdrawOffer(to name: String) { offers[name] = nil }
 
-    /// Records that the process is the member of its name.
+    /// Records that the process is the member with its name.
     /// - Returns: whether the end of a rejection should be logged.
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { rivals.forget(heartbeat.name) }
@@ -121,7 +124,7 @@ struct Admission {
             return .accepted(offer.id)
         }
         guard let known = view.state.node(named: name) else { return .new("it is new") }
-        // Nothing depends on a removed node's data, and the new ID makes the node set it aside.
+        // Nothing depends on a removed node's data, and the new ID makes the node move that data aside.
         if known.isRemoved, isInvited { return .new("it was removed and is invited again") }
         if known.isRemoved, known.incarnation == heartbeat.incarnation {
             return .refused(Invitations.removal(of: name))
@@ -182,7 +185,7 @@ struct Admission {
         return Rivals.isRival(heartbeat, of: known, isOutdated: whyNot(known, heartbeat, view) != nil, view)
     }
 
-    /// - Throws: `.notReady` for a process that needs no verdict while it waits, or whose release cannot take one.
+    /// - Throws: `.notReady` if the process needs no verdict while it waits, or if its release cannot handle one.
     private mutating func postpone(_ heartbeat: Heartbeat, _ known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         throws(ControllerError) -> Judgement
     {
@@ -193,12 +196,13 @@ struct Admission {
                 .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
         }
         if isOutdated { _ = doubt(heartbeat, now: view.now) }
-        // A controller that has not heard the owner may have been elected over the links of this very process.
+        // A controller that has received no heartbeat from the name's owner may have been elected over the links of
+        // this very process.
         let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
         return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }
 
-    /// Records a process whose folder is not the member's latest.
+    /// Records a process whose data directory is not the member's latest.
     /// - Returns: when that was first noticed.
     private mutating func doubt(_ heartbeat: Heartbeat, now: Int) -> Int {
         if let known = doubts[heartbeat.name], known.incarnation == heartbeat.incarnation, known.boot == heartbeat.boot
@@ -228,7 +232,7 @@ struct Admission {
         ]
     }
 
-    /// Whether a member has sent a heartbeat since this process started, is up, and has the expected folder.
+    /// Whether a member has sent a heartbeat since this process started, is up, and has the expected data directory.
     private func isSound(_ node: NodeID, _ view: ClusterView) -> Bool {
         view.detector.isLive(node) && view.reports[node] != nil && rejections[view.name(of: node)] == nil
     }

@@ -12,7 +12,7 @@ struct BackendChanges {
     }
 
     private static let requestMilliseconds = 30_000
-    /// The limit for a node's text in a message, in characters.
+    /// The maximum length of a node's text in a message, in characters.
     private static let longestText = 500
 
     private var requests: [NodeID: Request] = [:]
@@ -50,7 +50,7 @@ struct BackendChanges {
     mutating func hear(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         guard let change = heartbeat.backendChange else { return }
         let previous = announced.updateValue(change, forKey: heartbeat.node)
-        // A controller of level 5 could not read these kinds of event after a rollback.
+        // After a rollback, a controller of cluster level 5 could not read these kinds of event.
         guard previous?.id != change.id || previous?.state != change.state,
             view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
         else { return }

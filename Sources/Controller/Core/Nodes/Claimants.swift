@@ -1,4 +1,4 @@
-/// The names of processes that have recently made a claim that is not believed.
+/// The names of processes that have recently made a claim that is not trusted.
 struct Claimants {
     private static let maximumCount = 8
     /// In milliseconds. It spans a few missed heartbeats.

@@ -4,7 +4,7 @@ import KVProtocols
 
 /// Detects clock skew, which matters because the leader's clock decides when a key expires.
 struct ClockMonitor {
-    /// The clock difference from which on people are notified. It is far above the transit time of a heartbeat.
+    /// The clock skew above which an alarm is raised. It is far above the transit time of a heartbeat.
     private static let toleratedMilliseconds = 2_000
 
     private var clocks = ClockOffsets()
@@ -20,13 +20,14 @@ struct ClockMonitor {
 
     mutating func forget(_ node: NodeID) { clocks.forget(node) }
 
-    /// One sentence for each live node whose clock differs much from most others, including this process's.
+    /// One sentence for each live node whose clock differs significantly from most other clocks. This process's clock
+    /// is compared too.
     func clockReasons(_ view: ClusterView) -> [String] {
         clockDeviations(Self.toleratedMilliseconds, view).map { sentence($0, view) }
     }
 
-    /// Writes an event when a first clock is wrong, and when all are right again, but not each time a clock crosses the
-    /// limit.
+    /// Logs an event when the first clock is skewed, and another when all clocks are synchronized again. Hysteresis
+    /// prevents an event each time a clock crosses the limit.
     mutating func tellOfClocks(_ view: ClusterView, events: EventRecorder) {
         let isWrong = !clockDeviations(
             hasToldOfClocks ? Self.toleratedMilliseconds / 2 : Self.toleratedMilliseconds, view

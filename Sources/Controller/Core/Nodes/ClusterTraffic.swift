@@ -19,8 +19,9 @@ struct ClusterTraffic {
 
     func freeBytes(of node: NodeID) -> UInt64? { history[node]?.disk?.free }
 
-    /// What clients did in the last quarter of an hour, 12 hours or week; in memory only. O(nodes).
-    /// - Parameter name: one node; `nil`: all together, with the slowest node's durations and the fullest one's disk.
+    /// The client traffic of the last 15 minutes, 12 hours or week. It is kept only in memory. O(nodes).
+    /// - Parameter name: one node, or `nil` for the sum of all nodes, with the latencies of the slowest node and the
+    ///   disk usage of the fullest.
     /// - Throws: `ControllerError.unknownNode`.
     func document(_ range: HistoryDocument.Range, of name: String?, _ view: ClusterView, wall: Int)
         throws(ControllerError) -> HistoryDocument
@@ -44,7 +45,7 @@ struct ClusterTraffic {
 }
 
 extension TrafficHistory.Series {
-    /// In `GET /history`.
+    /// The name of the series in `GET /history`.
     fileprivate var name: String {
         switch self {
         case .writes: "writes"

@@ -24,7 +24,7 @@ extension Dispensability {
             leaders: view.leaders().map { $0?.forPlacement })
     }
 
-    /// Why the cluster cannot do without the node, as a message; `nil` when it can.
+    /// A message that explains why the cluster needs the node; `nil` if it does not.
     static func objection(to purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) -> String? {
         guard let rules = Dispensability(view) else { return "there is no cluster map yet" }
         guard let obstacle = rules.obstacle(to: purpose, node.id) else { return nil }
@@ -55,7 +55,8 @@ extension Dispensability {
         }
     }
 
-    /// Fewer replicas are the wrong advice if there are enough nodes, but some are down or have a full disk.
+    /// Lowering the replication factor is the wrong advice if there are enough nodes, but some are down or have a full
+    /// disk.
     private static func remedy(toDrain node: NodeRecord, remaining: Int, _ view: ClusterView) -> String {
         let unhealthy: [String] = view.state.members.filter {
             $0.id != node.id && !$0.isDraining && (!view.detector.isLive($0.id) || view.isDegraded($0.id))

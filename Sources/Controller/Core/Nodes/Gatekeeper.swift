@@ -2,7 +2,7 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Takes each heartbeat through recovery and admission, and applies their decisions.
+/// Passes each heartbeat through recovery and admission, and applies their decisions.
 final class Gatekeeper {
     private(set) var admission = Admission()
     private(set) var recovery = Recovery()
@@ -32,7 +32,7 @@ final class Gatekeeper {
         if standing.permits(.participate), monitor.noteBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
-        // Copies may have published maps of their own, which say nothing about this controller's state.
+        // Copies of nodes may have published their own maps, which are no evidence about this controller's state.
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
             recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
@@ -93,8 +93,8 @@ final class Gatekeeper {
         return reply
     }
 
-    /// A new ID would make the sender give up writes that may exist nowhere else, so an operator must choose.
-    /// - Throws: if it has been through a recovery of its own, because no verdict may stop its cluster.
+    /// A new ID would make the sender discard writes that may exist nowhere else, so an operator must choose.
+    /// - Throws: if the sender has completed a recovery of its own, because no verdict may stop its cluster.
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
@@ -119,7 +119,7 @@ final class Gatekeeper {
         try registry.welcome(heartbeat, now: now)
     }
 
-    /// Refuses a node, and notifies people once per reason.
+    /// Rejects a node, and raises an alarm once per reason.
     private func refuse(_ heartbeat: Heartbeat, _ reason: String) -> HeartbeatReply {
         let isOurs =
             monitor.view.settings.nodes.contains(heartbeat.name) || store.state.node(named: heartbeat.name) != nil
@@ -135,7 +135,7 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .refused, reason: reason, cluster: store.state.cluster, node: NodeID(0))
     }
 
-    /// Offers an unused number; a process that asks again gets the same one.
+    /// Offers an unused node ID. A process that repeats its heartbeat gets the same ID.
     private func offer(_ heartbeat: Heartbeat, _ reason: String) throws(ControllerError) -> HeartbeatReply {
         let id: NodeID
         if let offered = admission.offeredID(to: heartbeat) {
@@ -147,14 +147,14 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .newIdentity, reason: reason, cluster: store.state.cluster, node: id)
     }
 
-    /// The reply while the folder must not decide for the cluster: the node continues unchanged.
+    /// The reply while the controller's stored state must not be used for decisions. The node continues unchanged.
     private func bide(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError) -> HeartbeatReply
     {
         guard heartbeat.cluster != 0, heartbeat.cluster == store.state.cluster || monitor.view.isForeign(heartbeat)
         else {
             throw need.error
         }
-        // A node refused for its folder still has that folder.
+        // A node that was rejected because of its data directory still has that directory.
         if let reason = admission.rejections[heartbeat.name] { return refuse(heartbeat, reason) }
         if heartbeat.cluster == store.state.cluster, let known = store.state.node(named: heartbeat.name),
             !known.isRemoved,
@@ -166,8 +166,8 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
     }
 
-    /// The reply to a node whose folder was restored from a copy, until the node has taken its new incarnation from the
-    /// map. The machine that the copy was made of doesn't know of the recovery, and stays outside.
+    /// The reply to a node whose data directory was restored from a copy, until the node has taken its new incarnation
+    /// from the map. The machine from which the copy was made does not know of the recovery, and is rejected.
     private func renewal(of heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let known = store.state.node(named: heartbeat.name), let renewal = known.renewal,
             heartbeat.node == known.id,

@@ -3,10 +3,10 @@ import KVPlacement
 import KVProtocols
 import Logging
 
-/// Reports running processes that are not this cluster's: copies of members, and nodes of other clusters or of
+/// Reports running processes that do not belong to this cluster: copies of members, and nodes of other clusters or of
 /// another continuation of this one.
 ///
-/// They are kept apart from `Rejections`, because a rejection under a member's name counts against the member.
+/// They are tracked separately from `Rejections`, because a rejection under a member's name counts against the member.
 struct Intruders {
     private static let maximumNamed: Int = 8
 
@@ -16,7 +16,7 @@ struct Intruders {
 
     mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
 
-    /// The nodes of another continuation that the controller or any member has heard.
+    /// The nodes of another continuation from which the controller or any member has received a heartbeat.
     func divergedNames(_ view: ClusterView) -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
         let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }
@@ -38,7 +38,7 @@ struct Intruders {
             "heartbeat from another cluster", metadata: ["kv.node": "\(name)", "cluster_id": "\(heartbeat.cluster)"])
     }
 
-    /// Forgets the processes that have gone quiet.
+    /// Forgets the processes that have stopped sending heartbeats.
     mutating func expire(before time: Int, events: EventRecorder) {
         strangers = strangers.filter { $0.value.at >= time }
         for name in copies.filter({ $0.value.at < time }).keys.sorted() {

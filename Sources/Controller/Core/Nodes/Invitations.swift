@@ -10,10 +10,10 @@ struct Invitation: Hashable, Sendable, Codable {
     var expires: Int
     /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
     var isConfigured: Bool?
-    /// Set if the node may take the place of a joined member that is down.
+    /// Set if the node may replace a joined member that is down.
     var isReplacing: Bool?
 
-    /// Earlier releases read it as expired.
+    /// The withdrawn form of this invitation, which earlier releases read as expired.
     var withdrawn: Invitation { Invitation(name: name, id: id, expires: 0, isConfigured: isConfigured) }
     var isWithdrawn: Bool { expires == 0 }
 }
@@ -26,7 +26,7 @@ package enum InvitationKind: Sendable {
     case replacing
 }
 
-/// Decides which names may join besides those of the configuration file.
+/// Decides which names may join in addition to those in the configuration file.
 struct Invitations {
     private static let maximumCount = 256
     /// Withdrawn and expired invitations are remembered, because their certificates stay valid. A forgotten one is
@@ -40,7 +40,7 @@ struct Invitations {
 
     private var all: [Invitation] { view.state.invitations ?? [] }
 
-    /// The standing of the sender, by all that the controller's state knows about its name.
+    /// The sender's `Standing`, based on everything that the controller's state records about its name.
     func standing(of heartbeat: Heartbeat) -> Standing {
         // The name of a dropped node is still configured, or belongs to its successor.
         let isOutside: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
@@ -142,7 +142,7 @@ struct Invitations {
             if known.incarnation == heartbeat.incarnation { return nil }
             if known.invitation == ticket.invitation, !known.isRemoved { return nil }
         }
-        // `Admission` decides whether the cluster can do without the node that is replaced.
+        // `Admission` decides whether the cluster still needs the node that is replaced.
         let conflict: String? = replaces(heartbeat.name, ticket) ? nil : unavailable(heartbeat.name, .new)
         return (conflict ?? invalid(ticket, for: heartbeat.name)).map { "\($0). Then join again with that invitation." }
     }
@@ -151,7 +151,7 @@ struct Invitations {
         all.contains { $0.name == name && $0.id == ticket?.invitation && $0.isReplacing == true }
     }
 
-    /// Why a new node must not take this member's place; `nil` if it may.
+    /// Why a new node must not replace this member; `nil` if it may.
     static func obstacle(toReplacing member: NodeRecord, _ view: ClusterView) -> String? {
         guard view.isJoined(member.info) else {
             return "\(member.name) is in the configuration file, and needs no invitation. \(Advice.pointer)"

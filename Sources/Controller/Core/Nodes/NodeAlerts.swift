@@ -3,7 +3,7 @@ import KVProtocols
 
 /// Logs rate-limited events about degraded nodes and quarantined replicas.
 struct NodeAlerts {
-    /// When limited members last reported their limits, since they were announced as degraded.
+    /// For each member that was announced as degraded, the time of its last report of being degraded.
     private var degraded: [NodeID: Int] = [:]
     private var quarantineTallies: [NodeID: QuarantineTally] = [:]
 
@@ -19,8 +19,8 @@ struct NodeAlerts {
             ClusterEvent.Figures(partitions: Int(clamping: count)))
     }
 
-    /// Notifies people, and again only after the condition has been over for a while: a disk at its limit alternates
-    /// between full and not full.
+    /// Raises an alarm for a degraded node. It raises another only after the node has been healthy for a while, because
+    /// a nearly full disk alternates between full and not full.
     mutating func noteDegradation(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let (node, name) = (heartbeat.node, heartbeat.name)
         if view.isDegraded(node) {

@@ -61,7 +61,7 @@ final class NodeMonitor {
     /// Records a member's heartbeat.
     /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
     func hear(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
-        // The report is stored before a change is recorded, whose message may quote its reasons.
+        // Store the report before logging a change, because the event's message may quote the report's reasons.
         let previous: Heartbeat? = reports.updateValue(heartbeat, forKey: heartbeat.node)
         if heartbeat.settings == nil, previous?.settingsChecksum == heartbeat.settingsChecksum {
             reports[heartbeat.node]?.settings = previous?.settings

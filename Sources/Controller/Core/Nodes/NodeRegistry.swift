@@ -22,7 +22,7 @@ struct NodeRegistry {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            // A removed node that holds no records returns in the same directory.
+            // A removed node that has no records returns with the same data directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))
@@ -43,7 +43,7 @@ struct NodeRegistry {
             if let old, map?.partitions.contains(where: { $0.contains(old.id) }) == true {
                 state.former.append(FormerNode(id: old.id, name: old.name))
             }
-            // A drain of the old node becomes the repair of its loss.
+            // A drain of the old node becomes a re-replication of its lost replicas.
             if let old { state.lose(old.id) }
             map?.nodes.removeAll { $0.id == old?.id }
             map?.nodes.append(record.info)

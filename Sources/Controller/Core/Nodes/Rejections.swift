@@ -21,7 +21,7 @@ struct Rejections {
     /// Why the latest heartbeat under this name was rejected; `nil` if it was accepted.
     subscript(name: String) -> String? { incidents[name].flatMap { $0.isLastHeartbeatRejected ? $0.reason : nil } }
 
-    /// The reason to show in documents. It also stays between the heartbeats of a duplicate process.
+    /// The reason to show in documents. For a duplicate process, it is also shown between the rejected heartbeats.
     func displayed(_ name: String) -> String? {
         self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
     }

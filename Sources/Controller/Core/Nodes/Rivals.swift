@@ -1,13 +1,13 @@
 import KVPlacement
 import KVProtocols
 
-/// Judges processes that claim a name whose owner has sent a heartbeat recently
-/// (docs/maintainers/protocol.md, "Copies").
+/// Classifies processes that claim a node name whose owner has sent a heartbeat recently (docs/maintainers/protocol.md,
+/// "Copies").
 struct Rivals {
     enum Finding: Equatable {
         /// The owner may have exited just before this process started.
         case undecided
-        /// The owner is still running, and this process could not succeed it anyway.
+        /// The owner is still running, and this process could not be its successor in any case.
         case duplicate
         /// The owner is still running, and this process uses a copy of its data directory.
         case copy
@@ -16,7 +16,7 @@ struct Rivals {
     private struct Rival {
         let process: (incarnation: UInt64, boot: UInt64, address: String)
         let since: Int
-        /// When it sent its first heartbeat, and when the owner sent a later one, by their own clocks.
+        /// When the process sent its first heartbeat, and when the owner sent a later one, each by the sender's clock.
         var sentAt: UInt64?
         var ownerSentAt: UInt64?
     }
@@ -50,8 +50,8 @@ struct Rivals {
         var rival: Rival = earlier.first { $0.process == process } ?? Rival(process: process, since: view.now)
         var isProven: Bool = false
         defer {
-            // A proven copy says so in its heartbeats. The owner's next start has the same boot counter and perhaps the
-            // same address, and must not inherit the evidence.
+            // A proven copy reports that in its heartbeats. The owner's next start has the same boot counter and
+            // perhaps the same address, and must not inherit the evidence.
             let others: ArraySlice<Rival> = earlier.filter { $0.process != process }.suffix(Self.maximumPerName)
             rivals[known.name] = Array(others) + (isProven ? [] : [rival])
         }
@@ -60,7 +60,8 @@ struct Rivals {
             lastHeard > rival.since
         else { return .undecided }
 
-        // Arrival alone proves no copy, because a dead process's heartbeat can arrive after its successor's.
+        // The order of arrival does not prove a copy, because an exited process's heartbeat can arrive after its
+        // successor's.
         if rival.ownerSentAt == nil, let first = rival.sentAt, let sent = owner.wallMilliseconds, sent > first {
             rival.ownerSentAt = sent
         }

@@ -10,13 +10,14 @@ struct RolloutCheck {
 
     private let view: ClusterView
     private let node: NodeID
-    /// The nodes that may be stopped next, with their names. One that is already down is not among them.
+    /// The nodes that may be stopped next, with their names. Nodes that are already down are excluded.
     private let candidates: [NodeID: String]
     private let working: Set<NodeID>
     /// How many replicas each partition should have.
     private let replicas: Int
 
-    /// `nil` unless the node has asked, or must stop receiving clients because it is about to be rejected.
+    /// `nil` unless the node has requested the status, or must stop accepting clients because it is about to be
+    /// rejected.
     static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
             return Rollout.Status(obstacle: "this node is being removed")
@@ -36,7 +37,8 @@ struct RolloutCheck {
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
         self.working = working
-        // If every node waited for all others, none would be ready while one is missing. So the first to pass does not.
+        // If every node waited for all other nodes, none would be ready while one is missing. The first node to pass
+        // therefore does not wait for them.
         let isAnyNext: Bool =
             name == Rollout.anyNode && working.contains { $0 != node && view.reports[$0]?.rollout == nil }
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
@@ -45,7 +47,7 @@ struct RolloutCheck {
         }
     }
 
-    /// `nil` if the node has its replicas back, and the next node's partitions can do without that one.
+    /// `nil` if this node has its replicas back, and the next node's partitions stay available without the next node.
     /// O(partitions).
     private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }

@@ -5,8 +5,9 @@ import Logging
 /// Merges the token ledgers of all processes, distributes the result, and tracks which processes have applied it.
 struct TokenDistributor {
     private let store: StateStore
-    /// Collected from the processes. It works while the state is lost or read-only, so that `kv recover` accepts the
-    /// current tokens, and it is saved again afterwards. Merging is monotonic, so it may be sent before it is saved.
+    /// The ledger collected from the processes. It is available while the state is lost or read-only, so that
+    /// `kv recover` accepts the current tokens, and it is saved again afterwards. Merging is monotonic, so the ledger
+    /// may be sent before it is saved.
     private var collected: TokenLedger?
     /// The report of the separate controller's own process.
     private var own: TokenReport?

@@ -1,16 +1,16 @@
 import KVProtocols
 
-/// What one node's clients did and how full its disk was, in memory: fine for a quarter of an hour, coarser for a week.
-/// 44 kB a node, allocated once.
+/// One node's client traffic and disk usage, kept in memory at a fine resolution for 15 minutes, and at coarser ones
+/// for up to a week. It takes 44 kB per node, allocated once.
 struct TrafficHistory {
-    /// The values of one sample. Rates are per second, durations the 99th percentile in milliseconds.
+    /// The values of one sample. Rates are per second, and latencies are the p99 in milliseconds.
     enum Series: Int, CaseIterable {
         case writes, reads, refused, unknown
         case writeMilliseconds, readMilliseconds
-        /// The used share, from 0 to 1.
+        /// The fraction of the disk that is used, from 0 to 1.
         case disk
 
-        /// How several samples, or those of several nodes, become one.
+        /// Aggregates several samples of one node, or the samples of several nodes.
         func join(_ values: some Sequence<Float>, summing: Bool) -> Float {
             let known = values.filter { !$0.isNaN }
             guard !known.isEmpty else { return .nan }
@@ -23,30 +23,30 @@ struct TrafficHistory {
         }
     }
 
-    /// Step in milliseconds, and number of samples: 15 minutes, 12 hours, 7 days.
+    /// The step in milliseconds and the number of samples of each scale: 15 minutes, 12 hours and 7 days.
     static let scales = [(step: 5_000, count: 180), (step: 60_000, count: 720), (step: 900_000, count: 672)]
 
-    /// Silence for longer than this is a gap, in milliseconds.
+    /// A longer interval between two reports leaves a gap in the history. In milliseconds.
     private static let longestSilence = 60_000
 
     private var rings = TrafficHistory.scales.map { SampleRing(count: $0.count) }
     private var last: (traffic: Traffic, boot: UInt64, at: Int)?
 
-    /// The node's disk when it was last heard of.
+    /// The node's disk usage in its last report.
     private(set) var disk: Traffic.Disk?
 
-    /// - Parameter now: milliseconds of a clock that never goes back.
+    /// - Parameter now: monotonic milliseconds.
     mutating func add(_ traffic: Traffic, boot: UInt64, now: Int) {
         disk = traffic.disk
         let step = Self.scales[0].step
-        // A second sample within one step would be overwritten by the next, so its requests are counted with that one.
+        // A second sample within one step would be overwritten, so its requests are counted in the next step's sample.
         if let last, last.boot == boot, last.at / step == now / step { return }
         defer { last = (traffic, boot, now) }
         guard let last, last.boot == boot, now > last.at, now - last.at <= Self.longestSilence,
             let sample = Self.sample(from: last.traffic, to: traffic, milliseconds: now - last.at)
         else { return }
         for place in (last.at / step + 1)...(now / step) { rings[0].set(place, sample) }
-        // A coarser sample is made anew from the finer ones that it has so far.
+        // Recompute each coarser sample from the finer samples that it covers so far.
         for scale in 1..<rings.count {
             let ratio = Self.scales[scale].step / Self.scales[scale - 1].step
             let place = now / Self.scales[scale].step
@@ -62,7 +62,7 @@ struct TrafficHistory {
         return (newest - Self.scales[scale].count + 1...newest).map { rings[scale].sample(at: $0) }
     }
 
-    /// `nil` when the totals went back: then they are of another process.
+    /// `nil` if the totals have decreased, which means that they come from another process.
     private static func sample(from old: Traffic, to new: Traffic, milliseconds: Int) -> [Float]? {
         let seconds = Float(milliseconds) / 1_000
         guard old.reads.count == new.reads.count, old.writes.count == new.writes.count else { return nil }
@@ -80,7 +80,7 @@ struct TrafficHistory {
         ]
     }
 
-    /// The end of the step below which 99 % of the new operations lie; NaN when there are none.
+    /// The upper bound of the histogram bucket that contains the p99 of the new operations; NaN if there are none.
     private static func percentile(_ old: [UInt64], _ new: [UInt64]) -> Float {
         let counts = zip(old, new).map { $1 - $0 }
         let all = counts.reduce(0, +)
@@ -96,7 +96,7 @@ struct TrafficHistory {
     }
 }
 
-/// The newest samples of one scale, by place: time divided by the scale's step.
+/// The newest samples of one scale, indexed by `place`, which is the time divided by the scale's step.
 private struct SampleRing {
     private static let width = TrafficHistory.Series.allCases.count
 

@@ -1,16 +1,16 @@
 import KVProtocols
 
-/// One round of a recovery, in which all nodes of a cluster report what they hold.
+/// One round of a recovery, in which all nodes of a cluster report their state.
 struct Inquiry {
     struct Answer: Sendable {
         var heartbeat: Heartbeat
         var holdings: Holdings
         var standing: Standing
-        /// Whether the controller or a peer has seen a newer state of the same folder.
+        /// Whether the controller or a peer has seen a newer state of the same data directory.
         var isOlderThanKnown: Bool
     }
 
-    /// The time until the next heartbeat of a node that was asked.
+    /// The delay until the next heartbeat of a node that has received the round's request.
     private static let askingMilliseconds = 50
 
     let request: RecoveryRequest
@@ -20,7 +20,8 @@ struct Inquiry {
     let begunAt: Int
     private(set) var answers: [String: Answer] = [:]
 
-    /// The question to a node that has not answered yet; `nil` when there is none.
+    /// Records the node's response if the heartbeat carries one. Returns the request for a node that has not responded
+    /// yet, and otherwise `nil`.
     mutating func question(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
         if let holdings = heartbeat.holdings, holdings.fence >= fence {
@@ -38,7 +39,7 @@ struct Inquiry {
         return Self.question(to: heartbeat, cluster: cluster, fence: fence)
     }
 
-    /// Nodes that understand the question ignore the rest of the reply.
+    /// Nodes that understand the request ignore the rest of the reply.
     static func question(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.askingMilliseconds)

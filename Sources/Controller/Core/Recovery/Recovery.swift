@@ -11,16 +11,16 @@ struct Recovery {
         case ready(RecoveryDraft)
     }
 
-    /// The first proof that the folder is not the newest; it stays until a recovery.
+    /// The first evidence that the controller's stored state is not the newest. It remains until a recovery.
     private var conflict: RecoveryNeed?
     /// The newest heartbeat of every node, members or not, by name.
     private var heard: [String: Vetting.Sender] = [:]
-    /// The nodes that belong to another cluster, and the time since when there are any.
+    /// The nodes that belong to another cluster, and the time at which this set became non-empty.
     private var strangers: Set<String> = []
     private var strangersSince: Int?
-    /// The questions of a recovery under way.
+    /// The current round of a recovery in progress.
     private var inquiry: Inquiry?
-    /// The need for recovery that was reported to people.
+    /// The need for recovery for which an alarm was raised.
     private var announced: RecoveryNeed?
     /// Checksums of the newest maps of this process, oldest first.
     private var published: [(epoch: UInt64, checksum: UInt32)] = []
@@ -33,13 +33,14 @@ struct Recovery {
         if let inquiry, inquiry.fence > 0 { return .underWay }
         if view.settings.mode == .standIn { return .noController }
         if let conflict { return conflict }
-        // A controller with members of its own knows that the others are strangers, and refuses them.
+        // A controller with members of its own knows that the other senders are foreign, and rejects them.
         guard !strangers.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
         return .unknownCluster(nodes: strangers.sorted())
     }
 
-    /// Compares a node's heartbeat with the folder. A sender that may not testify is only noted for a recovery, because
-    /// a lost or outdated state does not list the nodes that joined. If it is a member, the others will show that.
+    /// Compares a node's heartbeat with the stored state. A sender whose standing does not permit `.testify` is only
+    /// recorded for a recovery, because a lost or outdated state does not list the nodes that joined. If the sender is
+    /// a member, the other nodes' reports will show that.
     mutating func compare(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
@@ -56,7 +57,8 @@ struct Recovery {
         announceNeed(view, now: now, events: events)
     }
 
-    /// Whether a process with a newer certificate is using the name. Without a map, that is the only sign of its reuse.
+    /// Whether a process with a newer certificate is using the name. Without a map, that is the only sign that the name
+    /// was reused.
     private func isDisplaced(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         guard let other = heard[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
             other.heartbeat.incarnation != heartbeat.incarnation
@@ -83,8 +85,8 @@ struct Recovery {
         }
     }
 
-    /// Notifies people once. After a start the first node heard may be a stranger among members, which is not worth
-    /// reporting yet.
+    /// Raises the alarm once. Just after a start, the first heartbeat may come from a foreign node although members are
+    /// running too, which is not worth reporting yet.
     private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
         guard need != .underWay, need != .noController else { return }
@@ -99,7 +101,7 @@ struct Recovery {
         }
     }
 
-    /// Nodes that serve but are no members here, for forwarded requests.
+    /// The serving nodes that are not members according to this controller, as targets for forwarded requests.
     func servingStrangers(_ view: ClusterView) -> [NodeEndpoint] {
         guard need(view) != nil else { return [] }
         let now = view.now
@@ -174,7 +176,7 @@ struct Recovery {
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
         guard round.fence > 0 else {
-            // The distance is so large that not even a forgotten epoch comes close.
+            // The gap is so large that no epoch comes close, even one that has been forgotten.
             let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
             inquiry = Inquiry(request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
             return .waiting
@@ -185,7 +187,7 @@ struct Recovery {
         return .ready(draft)
     }
 
-    /// Whether the nodes have been asked to accept no older map, which a failure cannot undo.
+    /// Whether the nodes have been instructed to accept no older map, which a failure cannot undo.
     var hasFenced: Bool { inquiry?.fence ?? 0 > 0 }
 
     /// Fenced nodes accept no older map, so aborting the second round makes another recovery necessary.
@@ -211,7 +213,8 @@ struct Recovery {
         senders(of: cluster, view).map(\.heartbeat.name)
     }
 
-    /// The folder's own cluster, or the one to which most nodes belong when the folder doesn't know theirs.
+    /// The cluster of the stored state or, if that state does not know the nodes' cluster, the one to which most nodes
+    /// belong.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
         let rest: Set<String> = strangers.subtracting(request.excluded)

@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// The map that would follow from the answers.
+/// The map and state that would result from the nodes' responses.
 struct RecoveryDraft {
     var answer: RecoveryDocument
     var map: ClusterMap
@@ -13,11 +13,12 @@ struct RecoveryDraft {
     var highest: UInt64
     var highestNode: UInt32
 
-    /// The size of the gap in node numbers, so that members that return later can't meet numbers given in the meantime.
+    /// The size of the gap in node IDs, so that the IDs of members that return later cannot collide with IDs assigned
+    /// after the recovery.
     private static let numbersLeftOut: UInt32 = 100_000
 
     func check(_ request: RecoveryRequest) throws(ControllerError) {
-        // Only an included node can bring such numbers.
+        // Only a node that the operator has included can report such large numbers.
         guard highest < CounterRange.limit - (1 << 50), highestNode < .max - (1 << 24) else {
             throw ControllerError(
                 .conflict,
@@ -63,7 +64,8 @@ struct RecoveryDraft {
                 && !records.contains { $0.name == old.name || $0.id == old.id }
         }
         next.nodes = records + removed
-        // All invitations end, because an outdated state could revive withdrawn ones.
+        // All invitations are withdrawn, because an outdated state could revive invitations that were withdrawn
+        // earlier.
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
         next.former = former

@@ -25,7 +25,7 @@ struct RecoveryDrafter {
             epoch: epoch, maps: maps,
             witnesses: ordered.map { witness($0, in: newest, isPutBack: putBack.contains($0.heartbeat.node)) })
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
-        // Silent nodes return as new members if the others have gone on without them.
+        // Nodes that did not respond return as new members if the cluster has continued without them.
         let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
         let holders = Set(plan.partitions.flatMap(\.everyone))
         let records =
@@ -139,11 +139,11 @@ struct RecoveryDrafter {
         return newest
     }
 
-    /// Whether the responding nodes rule out an embedded controller among the silent ones.
+    /// Whether the responding nodes rule out an embedded controller among the nodes that did not respond.
     private static func fencesController(
         _ answers: [Inquiry.Answer], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
-        // The lost controller may have retired, with only silent nodes receiving its last map.
+        // The failed controller may have retired, and its last map may have reached only nodes that did not respond.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
         // An interrupted recovery may have created a system partition on other nodes.
         if fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
@@ -154,14 +154,14 @@ struct RecoveryDrafter {
         }
     }
 
-    /// The policy that a person must have set with `kv policy`, when the controller's own record of it is lost:
-    /// otherwise the map would have the policy of the configuration file. Before level 6 the map has the policy with
-    /// which the cluster was created.
+    /// Infers the policy that an operator set with `kv policy`, for when the controller's own record of it is lost.
+    /// Without that command, the map would have the policy of the configuration file. This does not apply below cluster
+    /// level 6, where the map has the policy with which the cluster was created.
     private func policySaid(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }
 
-    /// Whether the map dates from when the node's folder was newer than it is now.
+    /// Whether the map records a newer state of the node's data directory than the node now has.
     private static func remembers(_ map: ClusterMap, newer heartbeat: Heartbeat) -> Bool {
         guard let known = map.node(heartbeat.node) else { return false }
         return known.incarnation != heartbeat.incarnation || known.boot > heartbeat.boot

@@ -1,12 +1,13 @@
-/// Why the controller must not decide anything before a person says so with `kv recover`.
+/// Why the controller must make no decisions until an operator runs `kv recover`.
 enum RecoveryNeed: Hashable, Sendable {
-    /// These nodes belong to a cluster that the folder doesn't know: the folder is lost, or belongs to another cluster.
+    /// These nodes belong to a cluster that the controller does not know: its data directory is lost, or belongs to
+    /// another cluster.
     case unknownCluster(nodes: [String])
-    /// A node has a newer map than the folder.
+    /// A node has a newer map than the controller's data directory.
     case oldFolder(node: String, theirs: UInt64, ours: UInt64)
-    /// A node has a different map of an epoch that the folder also has.
+    /// A node and the controller have different maps for the same epoch.
     case otherMap(node: String, epoch: UInt64)
-    /// A recovery was begun, and these nodes now accept no other maps.
+    /// A recovery was started, and these nodes now accept no other maps.
     case unfinished(nodes: [String])
     case underWay
     /// The system partition has no leader.

@@ -1,16 +1,17 @@
-/// A person's choices for a recovery.
+/// An operator's options for a recovery.
 public struct RecoveryRequest: Hashable, Sendable {
     /// Whether to continue although the newest writes of some partitions may be missing.
     public var acceptsLoss: Bool
-    /// The names of nodes whose data folders were restored from copies, where no other node remembers the newer state.
+    /// The names of nodes whose data directories were restored from copies, if no other node remembers their newer
+    /// state.
     public var restored: [String]
-    /// Whether only to report what would happen.
+    /// Whether this is a dry run, which only reports what would happen.
     public var isRehearsal: Bool
-    /// The names of nodes to believe although no known member's map lists them. They can become members.
+    /// The names of nodes to trust although no known member's map lists them. They can become members.
     public var included: [String] = []
     /// The names of nodes whose responses and data are to be ignored.
     public var excluded: [String] = []
-    /// The names of nodes that the operator has made sure are stopped. `acceptsLoss` implies this for all nodes.
+    /// The names of nodes that the operator has confirmed are stopped. `acceptsLoss` implies this for all nodes.
     public var stopped: [String] = []
     /// The ID of the plan that the operator has read. Without it, `acceptsLoss` accepts any loss.
     public var plan: String?

@@ -1,10 +1,11 @@
 import KVDocuments
 import KVProtocols
 
-/// Decides whose responses a recovery believes: those of members, and of the nodes that the operator includes.
+/// Decides whose responses a recovery trusts: those of members, and of the nodes that the operator includes.
 ///
-/// The maps are followed in ascending order of their epochs, and each counts only if its sender is in the one before. A
-/// removed node that claims a newer map is therefore dropped by a member's map before its own is considered.
+/// The maps are followed in ascending order of their epochs, and a map is accepted only if the previous map lists its
+/// sender. A removed node that claims a newer map is therefore dropped by a member's map before its own map is
+/// considered.
 struct Vetting {
     /// A node that sends heartbeats.
     struct Sender {
@@ -14,10 +15,10 @@ struct Vetting {
         var at: Int
     }
 
-    /// A sender that is not believed.
+    /// A sender that is not trusted.
     struct Outsider {
         let heartbeat: Heartbeat
-        /// The partitions of which it claims to have records.
+        /// The partitions for which it claims to have records.
         let claims: [Int]
         /// Whether the recovery needs the operator to include or exclude it.
         let isUndecided: Bool
@@ -26,7 +27,7 @@ struct Vetting {
     }
 
     let believed: [String: Inquiry.Answer]
-    /// The newest map that is believed.
+    /// The newest trusted map.
     let map: ClusterMap?
     /// In order of their names.
     let outsiders: [Outsider]

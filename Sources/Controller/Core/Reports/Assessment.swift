@@ -2,21 +2,22 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// The health of every partition at one moment, with planned changes told from faults. All documents are built from it.
+/// The health of every partition at one moment, with planned changes distinguished from faults. All documents are built
+/// from it.
 struct Assessment {
     struct Partition {
         let health: ClusterHealth.Partition
         let leader: LeaderReport?
         let state: PartitionsDocument.State
         let redundancy: RedundancyDocument
-        /// It lacks a leader, or a complete replica, and no planned change explains that.
+        /// Whether the partition lacks a leader, or a complete replica, and no planned change explains that.
         let hasLostLeader: Bool
         let hasLostReplica: Bool
-        /// The controller has not seen it working yet.
+        /// Whether the controller has yet to see the partition working.
         let isStarting: Bool
-        /// It is getting more replicas than it had.
+        /// Whether the partition's number of replicas is increasing.
         let isGrowing: Bool
-        /// Whether they are expected to work, and are not observed to fail.
+        /// Whether reads and writes are expected to work, and are not observed to fail.
         let reads: Bool
         let writes: Bool
     }

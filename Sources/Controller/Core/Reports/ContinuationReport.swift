@@ -29,7 +29,7 @@ struct ContinuationReport {
 
     private var creation: String? {
         guard view.clusterMap != nil, view.settings.isNetworked else { return nil }
-        // A program that embeds a node has no configuration file to edit.
+        // An application that embeds a node has no configuration file to edit.
         let founder: NodeRecord? = view.state.members.first {
             $0.launch?.mayCreateCluster == true && $0.launch?.arguments != nil
         }

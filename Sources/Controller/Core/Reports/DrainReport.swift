@@ -7,8 +7,8 @@ struct DrainReport {
     let view: ClusterView
     let traffic: ClusterTraffic
 
-    /// What draining the node would move where, if nothing else happened. Changes nothing. Sizes are estimates: the
-    /// node's files divided by its replicas.
+    /// Predicts which replicas a drain of the node would move to which nodes, if nothing else happened. Changes
+    /// nothing. Sizes are estimates: the size of the node's files divided by its number of replicas.
     ///
     /// O(partitions × nodes).
     /// - Throws: `ControllerError`: `.unknownNode`, or `.notReady` before the first map.

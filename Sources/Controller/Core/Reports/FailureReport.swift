@@ -8,7 +8,7 @@ struct FailureReport {
     let assessment: Assessment
     let isHalted: Bool
 
-    /// What clients notice of the partitions without a quorum; `nil` if there are none.
+    /// The effect on clients of the partitions without a quorum; `nil` if there are none.
     static func effect(on partitions: [ClusterHealth.Partition]) -> String? {
         let stuck: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
         guard !stuck.isEmpty else { return nil }
@@ -29,7 +29,7 @@ struct FailureReport {
         let stuck: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
         let missing: Set<NodeID> = Set(
             stuck.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
-        // Only a recovery's plan can say what is lost, because it asks the nodes and names its assumptions.
+        // Only a recovery plan can report which data is lost, because it queries the nodes and states its assumptions.
         let advice: String =
             missing.isEmpty
             ? "Repair the disks or the network of the nodes that are degraded"

@@ -69,7 +69,7 @@ struct HealthReport {
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = continuations.reasons() + SystemReport(view: view).reasons()
-        // A standby cannot tell whether the missing nodes will return.
+        // A standby cannot know whether the missing nodes will return.
         if view.settings.mode != .standIn {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
         }
@@ -83,7 +83,7 @@ struct HealthReport {
         if let outage = failures.outage() { reasons.append(outage) }
         if let failing = assessment.observed.reason(view) { reasons.append(failing) }
         if alarm.isRaised {
-            // Only an active controller can take an acknowledgement.
+            // Only an active controller can accept an acknowledgement.
             let message =
                 "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
                 + (view.settings.mode == .standIn ? "" : " until they return or you acknowledge the alarm (kv alarm)")
@@ -154,7 +154,7 @@ struct HealthReport {
         return reasons
     }
 
-    /// Each link is listed once, at the end that has more of them.
+    /// Each link is listed once, under the node that has more unstable links.
     private func unstableLinkReasons() -> [String] {
         view.state.members.compactMap { node in
             let all: [NodeID] = view.unstablePeers(of: node.id)
@@ -182,8 +182,9 @@ struct HealthReport {
         ].flatMap { $0 }
     }
 
-    /// Nodes that may be meant for another cluster. They are served all the same, because the name is free text and may
-    /// have been changed in one file only. So nothing is reported unless another node agrees with the controller.
+    /// Notes about nodes that may be configured for another cluster. They are accepted anyway, because the cluster's
+    /// name is free text and may have been changed in only one file. For the same reason, nothing is reported unless
+    /// another node reports the same cluster name as the controller.
     private func nameNotes() -> [String] {
         guard view.state.members.contains(where: { view.reports[$0.id]?.clusterName == view.settings.cluster }) else {
             return []
@@ -196,14 +197,14 @@ struct HealthReport {
         }
     }
 
-    /// What the processes report about their machines.
+    /// The notes that the processes report about their machines.
     private func hostNotes() -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
         return host.notes.map { "The controller \($0)" }
             + live.flatMap { node in (view.reports[node.id]?.notes ?? []).map { "\(node.name) \($0)" } }
     }
 
-    /// Remarks about data that nodes have set aside, which people may remove.
+    /// Notes about old data that nodes have moved aside, and that an operator may delete.
     private func asideNotes() -> [String] {
         view.state.members.compactMap { member in
             guard let folders = view.reports[member.id]?.setAside, !folders.isEmpty else { return nil }

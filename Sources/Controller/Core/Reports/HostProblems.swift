@@ -2,12 +2,12 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Problems of the controller's own host, as reported by the process around it.
+/// Problems of the controller's own host, as reported by the process that runs the controller.
 struct HostProblems {
     private var diskProblem: String?
     private var tokenProblem: String?
     private var portProblem: Reason?
-    /// See `Heartbeat.notes`, which has them for an embedded controller.
+    /// The notes of a separate controller. An embedded controller's notes are in its node's `Heartbeat.notes`.
     var notes: [String] = []
 
     var reasons: [Reason] {

@@ -2,7 +2,7 @@ import KVDocuments
 import KVProtocols
 
 extension NodeDocument {
-    /// The limit for a backend's name from a heartbeat, in Unicode scalars.
+    /// The maximum length of a backend's name from a heartbeat, in Unicode scalars.
     private static let longestBackendName = 64
 
     /// Copies the description of the backend from the node's latest heartbeat. Set `state` first.

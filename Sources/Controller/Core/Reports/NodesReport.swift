@@ -8,7 +8,8 @@ struct NodesReport {
     let rejections: Rejections
     let recovery: Recovery
 
-    /// All members, and the configured nodes that are none yet; problems first, then by name. O(partitions).
+    /// All members, and the configured nodes that have not joined yet. Nodes with problems come first, then they are
+    /// sorted by name. O(partitions).
     func nodes() -> NodesDocument {
         let leading = leadingCounts()
         var answers = view.state.members.map { answer(for: $0, leading: leading) }

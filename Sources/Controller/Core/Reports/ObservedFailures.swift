@@ -4,9 +4,10 @@ import KVProtocols
 
 /// The requests that keep failing although `ClusterHealth` expects them to work.
 ///
-/// Only documents may use this. A move or a change of readiness would take away the traffic that is the evidence.
+/// Use this only for documents. Starting a move or changing a node's readiness would remove the traffic that provides
+/// the evidence.
 struct ObservedFailures {
-    /// With times in milliseconds of the controller's monotonic clock.
+    /// A series of failed requests, with times in milliseconds of the controller's monotonic clock.
     private struct Series {
         let reporter: NodeID
         let requests: FailedRequests
@@ -14,9 +15,10 @@ struct ObservedFailures {
         let last: Int
     }
 
-    /// Longer than the default timeout plus a failover, and short enough to be reported within 10 s.
+    /// How long failures must continue to be reported: longer than the default timeout plus a failover, but short
+    /// enough for a report within 10 s.
     private static let lastingMilliseconds: Int = 8_000
-    /// Requests from an outage still fail for this long after it, while leaders are elected.
+    /// How long requests continue to fail after an outage has ended, while leaders are elected.
     private static let aftermathMilliseconds: Int = 2_000
     private static let maximumCauses: Int = 6
 
@@ -60,7 +62,7 @@ struct ObservedFailures {
         return series.last <= end + aftermathMilliseconds && view.now >= end + 2 * aftermathMilliseconds
     }
 
-    /// A node that is down or isolated is reported as such, and its failures say nothing about the partitions.
+    /// A node that is down or isolated is reported as such, and its failures are no evidence about the partitions.
     private static func series(_ view: ClusterView) -> [Series] {
         view.state.members.flatMap { node -> [Series] in
             guard let failures = view.reports[node.id]?.failures, let status = view.detector.status(of: node.id),

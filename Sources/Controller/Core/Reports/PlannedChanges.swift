@@ -2,8 +2,8 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Distinguishes faults from planned changes in progress: elections, and nodes that join or leave. Keys
-/// that can't be served are a fault whatever the reason.
+/// Distinguishes faults from planned changes in progress: elections, and nodes that join or leave. Unavailable keys are
+/// always a fault, whatever the reason.
 struct PlannedChanges {
     let view: ClusterView
     let verdictMemory: VerdictMemory
@@ -31,24 +31,25 @@ struct PlannedChanges {
         }
     }
 
-    /// Whether this process has yet to hear from some member that counts as up, or to see some partition working.
+    /// Whether this process is still waiting for the first heartbeat of a member that counts as up, or has yet to see
+    /// some partition working.
     func isStarting(_ assessment: Assessment) -> Bool {
         assessment.partitions.contains(where: \.isStarting)
             || view.state.members.contains { view.reports[$0.id] == nil && view.detector.isLive($0.id) }
     }
 
-    /// Whether the node has been drained for its removal, and has reported that it stops.
+    /// Whether the node has been drained for its removal, and has reported that it is stopping.
     func isLeaving(_ node: NodeID) -> Bool {
         view.reports[node]?.isStopping == true && view.state.members.contains { $0.id == node && $0.isRemoving }
             && view.holding(node) == 0
     }
 
-    /// Whether a person has just added the node to the configuration.
+    /// Whether an operator has just added the node to the configuration.
     func isBeingAdded(_ name: String) -> Bool {
         view.state.node(named: name) == nil && rejections[name] == nil && view.now < verdictMemory.addingUntil
     }
 
-    /// Remarks about planned changes in progress.
+    /// Notes about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
         // A dropped node must not simply be started, and has advice of its own.
         var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.dropped(named: $0) == nil }.map {

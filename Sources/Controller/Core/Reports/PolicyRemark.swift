@@ -1,7 +1,8 @@
 public import KVProtocols
 
 extension ReplicationPolicy {
-    /// What a small number of nodes means for people; `nil` when there are enough for one to fail.
+    /// A note for operators about the consequences of having this few nodes; `nil` if there are enough to tolerate a
+    /// node failure.
     public func remark(nodes: Int) -> String? {
         guard nodes > 0, replicas > 1 else {
             return nodes > 1

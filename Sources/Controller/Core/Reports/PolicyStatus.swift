@@ -2,14 +2,14 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// The wanted replication policy, and how far it has been applied.
+/// The desired replication policy, and how far it has been applied.
 struct PolicyStatus {
     let view: ClusterView
 
-    /// The policy that a person last set with `kv policy`; if none was set, that of the configuration file.
+    /// The policy that an operator last set with `kv policy`, or else the policy of the configuration file.
     ///
-    /// The file can only add copies, and copies that a write waits for. Whoever took them away by a slip, or with an
-    /// old file that earlier releases ignored, would notice when a disk fails.
+    /// The file can only raise the replication factor and the write quorum. An operator who lowered them by mistake, or
+    /// with an old file that earlier releases ignored, would notice only when a disk fails.
     var wantedPolicy: ReplicationPolicy {
         if let said = view.state.policy { return said }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
@@ -34,7 +34,8 @@ struct PolicyStatus {
         return document
     }
 
-    /// Why the controller's configuration has no effect; `nil` if it has, or if it is unchanged since `kv policy`.
+    /// Why the policy in the controller's configuration is not applied; `nil` if it is applied, or is unchanged since
+    /// `kv policy` overrode it.
     var unapplied: String? {
         let configured: ReplicationPolicy = view.settings.policy
         // A standby lacks the record of `kv policy`, and would advise undoing it.
@@ -49,7 +50,7 @@ struct PolicyStatus {
             + "automatically. To apply it, run \(Self.command(for: configured))"
     }
 
-    /// Names the nodes whose configuration has a policy that neither the controller's nor the cluster has.
+    /// Names the nodes whose configured policy matches neither the controller's configuration nor the cluster's policy.
     var unappliedOnNodes: String? {
         let known: [ReplicationPolicy] = [view.settings.policy, wantedPolicy]
         let policies: [ReplicationPolicy] = view.state.members.compactMap { view.reports[$0.id]?.policy }
@@ -63,7 +64,8 @@ struct PolicyStatus {
         "kv policy --replicas \(policy.replicas) --write-quorum \(policy.write) --read-quorum \(policy.read)"
     }
 
-    /// What the change to the map's policy is waiting for; `nil` when all partitions have its sizes.
+    /// A note on why the change to the map's policy is still pending; `nil` if all partitions have the policy's replica
+    /// count and quorum sizes.
     private func pendingChange(in map: ClusterMap, alarm: LossAlarm) -> String? {
         let replicas = min(map.policy.replicas, takers)
         let pending = map.partitions.enumerated().filter { _, partition in
@@ -101,7 +103,7 @@ struct PolicyStatus {
         return "\(prefix) replicas to synchronize, or for disk space (kv moves)"
     }
 
-    /// Remarks about copies that are wanted but impossible, and about configuration files with another policy.
+    /// Notes about a replication factor that cannot be met, and about configuration files with a different policy.
     func notes(alarm: LossAlarm) -> [String] {
         guard let map = view.clusterMap else { return [] }
         let prefix: String =

@@ -1,6 +1,6 @@
 import Logging
 
-/// Logs each kind of unapplied policy once, so that an operator who edits a file and restarts is told.
+/// Logs each kind of unapplied policy once, to warn an operator who has edited a file and restarted.
 struct PolicyWarnings {
     private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
 

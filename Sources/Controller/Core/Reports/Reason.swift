@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// A health reason: a stable code for programs and a message for operators.
+/// A health reason: a stable code for scripts and a message for operators.
 struct Reason {
     let code: ReasonCode
     let message: String

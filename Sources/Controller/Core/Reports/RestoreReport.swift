@@ -1,14 +1,14 @@
 import KVDocuments
 import KVProtocols
 
-/// Finds unfinished restores in the audit trail. Only its client knows how a restore ends, and a killed one reports
-/// nothing.
+/// Finds unfinished restores in the audit trail. Only the client that runs a restore knows its outcome, and a killed
+/// client reports nothing.
 enum RestoreReport {
     /// Lets the note expire if the restore was abandoned, or its client is too old to report an end.
     private static let lifetimeMilliseconds: Int = 7 * 86_400_000
     private static let maximumNotes = 4
 
-    /// A start or an end, with the keys that its audit record names.
+    /// The start or end of a restore, with the keys that its audit record names.
     private struct Report {
         let event: ClusterEvent
         let time: String
@@ -30,7 +30,7 @@ enum RestoreReport {
         /// See `Wording.label(ofPartitions:)`; `nil` stands for all.
         var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
 
-        /// The label of a long list ends in a checksum, and includes only itself.
+        /// The label of a long list ends in a checksum, so it includes only an identical label.
         func includes(partitions label: Substring?) -> Bool {
             guard let partitions, partitions != label else { return true }
             guard let own = Wording.ranges(in: partitions), let others = label.flatMap(Wording.ranges(in:)) else {
@@ -39,21 +39,23 @@ enum RestoreReport {
             return others.allSatisfy { other in own.contains { other.clamped(to: $0) == other } }
         }
 
-        /// A restore that kept differing keys has failed by its exit code, but no key is missing.
+        /// A restore that kept existing keys with different values exits with a failure, but no key is missing.
         var isComplete: Bool {
             let outcomes: [String?] = [AuditRecord.Outcome.ok, .failed].map(\.rawValue)
             return outcomes.contains(event.audit?.outcome)
                 && !fields.contains { $0.hasPrefix("rejected=") && $0 != "rejected=0" }
         }
 
-        /// The two records can come from different nodes, so neither their order nor their clocks alone decide.
+        /// The two records can come from different nodes, so neither their order nor their timestamps alone are
+        /// conclusive.
         func covers(_ start: Report) -> Bool {
             start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)
         }
     }
 
-    /// The starts of the restores that no complete restore has covered since. The widest come first.
+    /// The start events of the restores that no complete restore has covered since. Those with the shortest prefix come
+    /// first.
     static func unfinished(in events: [ClusterEvent]) -> [ClusterEvent] { open(in: events).map(\.event) }
 
     static func unrestored(_ lost: LostPartitions?, wall: Int) -> [Int] {

@@ -7,7 +7,7 @@ struct RoutingReport {
     let view: ClusterView
 
     /// The location of a key.
-    /// - Throws: `ControllerError`: `.badKey` for a text that is no key, `.notReady` before the first map.
+    /// - Throws: `ControllerError`: `.badKey` if the text is not a valid key, `.notReady` before the first map.
     func map(key text: String) throws(ControllerError) -> KeyMapDocument {
         let key: Key
         do { key = try Key(text) } catch { throw ControllerError(.badKey, error.description) }
@@ -23,7 +23,7 @@ struct RoutingReport {
             replicas: membership.members.map(view.name), addresses: addresses)
     }
 
-    /// The whole map, with node names instead of numbers.
+    /// The whole map, with node names instead of IDs.
     /// - Throws: `ControllerError.notReady` before the first map.
     func map() throws(ControllerError) -> MapDocument {
         let map = try view.currentMap()

@@ -13,12 +13,13 @@ struct UpgradeStatus {
             waitingFor: level >= ClusterLevel.newest ? [] : membersBelow(ClusterLevel.newest))
     }
 
-    /// The names of members, except removed ones, that have not reported that they know the level.
+    /// The names of members, except removed ones, that have not reported that they support the level.
     func membersBelow(_ level: Int) -> [String] {
         view.state.members.filter { (view.reports[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
     }
 
-    /// Remarks about the next step of an unfinished upgrade, which limits nobody.
+    /// Notes about the next step of an unfinished upgrade. These are not health reasons, because the cluster serves
+    /// normally.
     func notes() -> [String] {
         guard let map = view.clusterMap, map.level < ClusterLevel.newest else { return [] }
         let old = membersBelow(ClusterLevel.newest)

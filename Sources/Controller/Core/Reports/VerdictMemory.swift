@@ -1,13 +1,13 @@
 import KVPlacement
 import KVProtocols
 
-/// The state that the verdict keeps between two calls, in memory only.
+/// The in-memory history that the health status needs between two calls.
 struct VerdictMemory {
-    /// The longest planned change of leaders: an election, its repetition, and the operations in flight before them.
+    /// The maximum duration of a planned leader change: the operations in flight, an election and one retry of it.
     private static let handoverMilliseconds = 2_000
     /// The longest pause between two moves of one plan.
     static let planningMilliseconds = 10_000
-    /// The time that a person has to start the process of a node after adding it to the configuration.
+    /// How long an operator has to start a node's process after adding the node to the configuration.
     private static let joiningMilliseconds = 60_000
 
     private(set) var gaps: LeadGaps
@@ -18,10 +18,10 @@ struct VerdictMemory {
     private(set) var map: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
     private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
-    /// Until this time a configured node without a heartbeat counts as one that a person is adding.
+    /// Until this time, a configured node without a heartbeat counts as one that an operator is adding.
     let addingUntil: Int
 
-    /// - Parameter map: that of an earlier process.
+    /// - Parameter map: the map stored by an earlier process.
     init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
         gaps = LeadGaps(tolerated: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
         replicas = ReplicaGaps(tolerated: gaps.tolerated)
@@ -29,7 +29,7 @@ struct VerdictMemory {
         addingUntil = map == nil ? now : now + Self.joiningMilliseconds
     }
 
-    /// To be called every 100 ms.
+    /// Call every 100 ms.
     mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
         gaps.step(isLed: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)

@@ -1,22 +1,22 @@
 import KVProtocols
 import Logging
 
-/// Describes the cluster while no controller does, from the saved map and the heartbeats of the nodes that are
-/// searching for one. It decides and stores nothing, and needs no timer. Times are in milliseconds.
+/// Describes the cluster while no controller is available, from the saved map and the heartbeats of the nodes that are
+/// searching for one. It makes no decisions, stores nothing and needs no timer. Times are in milliseconds.
 struct Standby {
     /// Shorter periods without a controller are ordinary elections.
     private static let delay: Int = 1_000
     /// A node that has no controller searches for one more often than this.
     private static let longestSearch: Int = 5_000
-    /// Below the gap that the failure detector takes for a pause of its own.
+    /// Shorter than the gap between ticks that the failure detector interprets as a pause of its own process.
     private static let tickInterval: Int = 500
-    /// Its events are not part of the cluster's history.
+    /// Discards all output, because a standby's events are not part of the cluster's history.
     private static let silence = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
 
     /// One period without a controller.
     private struct Period {
         let begunAt: Int
-        /// When this process was last known to lack one.
+        /// When this process was last known to have no controller.
         var confirmedAt: Int
         var tickedAt: Int
         var heardAt: [NodeID: Int] = [:]
@@ -36,7 +36,7 @@ struct Standby {
         self.clock = clock
     }
 
-    /// Takes a heartbeat that no controller in this process will handle.
+    /// Records a heartbeat that no controller in this process will handle.
     mutating func hear(_ heartbeat: Heartbeat, _ status: SystemStatus) throws(StorageError) {
         guard let map = status.map, heartbeat.cluster == map.cluster, heartbeat.isCopy != true,
             map.node(heartbeat.node)?.name == heartbeat.name, !isDropped(by: heartbeat, in: map)
@@ -59,7 +59,7 @@ struct Standby {
         var current: Period = currentPeriod(now: now)
         defer { period = current }
         if current.core?.clusterMap?.epoch != map.epoch {
-            // It draws only identifiers that never leave it.
+            // The generator is used only for IDs that never leave this core.
             current.core = try ControllerCore(
                 settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence,
                 clock: clock,
@@ -94,7 +94,7 @@ struct Standby {
     }
 }
 
-/// What the process of a `Standby` knows besides heartbeats.
+/// The information that a `Standby`'s process has in addition to heartbeats.
 struct Vantage {
     /// `nil` in a separate controller.
     let host: String?
@@ -102,6 +102,6 @@ struct Vantage {
     let leader: NodeID?
     /// The host and the peers that it has a link to.
     let running: Set<NodeID>
-    /// Those of them whose heartbeats do not arrive here, probably because they have found a controller.
+    /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.
     let unheard: Set<NodeID>
 }

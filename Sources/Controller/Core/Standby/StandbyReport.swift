@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Explains why a `Standby` responds in place of the controller, and withholds what it cannot know.
+/// Explains why a `Standby` responds in place of the controller, and omits the information that a standby cannot have.
 struct StandbyReport {
     private let view: ClusterView
     private let vantage: Vantage
@@ -14,13 +14,13 @@ struct StandbyReport {
         self.vantage = vantage
     }
 
-    /// The nodes that are running, as far as is known, but whose state is not.
+    /// The nodes that appear to be running, but whose state is unknown.
     private var unheard: [NodeID] {
         guard vantage.host == nil else { return vantage.unheard.sorted() }
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
     }
 
-    /// Whether the controller has its replicas, and needs only their disks or links to work again.
+    /// Whether the system partition has enough live replicas, so that only their disks or links need repair.
     var needsRepair: Bool {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter { view.detector.isLive($0) || view.blockage(of: $0) != nil }
@@ -48,7 +48,7 @@ struct StandbyReport {
                 + "recover has run")
     }
 
-    /// No node can tell the failure of its peers from its own isolation.
+    /// No node can distinguish the failure of its peers from its own isolation.
     var notes: [String] {
         guard let host = vantage.host, view.state.members.contains(where: { !view.detector.isLive($0.id) }) else {
             return []
@@ -63,7 +63,7 @@ struct StandbyReport {
             .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
     }
 
-    /// Removes the conclusions that would need the heartbeats of the unheard nodes.
+    /// Removes the conclusions that depend on the heartbeats of the nodes in `unheard`.
     func restrict(_ state: inout StateDocument) {
         let names: [String] = unheard.map(view.name)
         guard !names.isEmpty, view.leftBehind.isEmpty else { return }

@@ -1,23 +1,23 @@
 import KVProtocols
 
-/// The controller's durable state, besides the map and the events.
+/// The controller's durable state, apart from the map and the events.
 struct ControllerState: Hashable, Sendable, Codable {
-    /// The format of folders that programs of level 5 read and write.
+    /// The data directory format that binaries of cluster level 5 read and write.
     static let oldestFormat = 1
 
-    /// From level 6 on the format equals the level, so that an older program refuses the folder.
+    /// From cluster level 6 on, the format equals the level, so that an older binary rejects the data directory.
     static func format(level: Int) -> Int { level > ClusterLevel.oldest ? level : oldestFormat }
 
     var format = ControllerState.oldestFormat
     var cluster: UInt64
     var name: String
-    /// The number that the next new member gets. Only grows, and is stored before a number is given.
+    /// The ID for the next new member. It only increases, and is stored before an ID is assigned.
     var nextNode: UInt32 = 1
-    /// Set with an embedded controller. They take precedence over the configuration file.
+    /// The shared settings of an embedded controller. They take precedence over the configuration file.
     var settings: SharedSettings?
     /// In order of first contact.
     var nodes: [NodeRecord] = []
-    /// Removed nodes that memberships still list, for their names.
+    /// Removed nodes that memberships still list. They are kept so that their names can be shown.
     var former: [FormerNode] = []
     /// Current moves, grouped by purpose.
     var work: [Work] = []
@@ -25,15 +25,15 @@ struct ControllerState: Hashable, Sendable, Codable {
     var invitations: [Invitation]?
     /// `nil` in a cluster without security.
     var tokens: TokenLedger?
-    /// Lost nodes whose alarm a person has acknowledged.
+    /// Failed nodes whose alarm an operator has acknowledged.
     var acknowledged: [NodeID] = []
-    /// The policy that a person set with `kv policy`; `nil`: that of the configuration file.
+    /// The policy that an operator set with `kv policy`; `nil` if the configuration file's policy applies.
     var policy: ReplicationPolicy?
-    /// The configuration's policy at that time, so that a later edit of the file is noticed.
+    /// The configured policy at the time of `kv policy`, so that a later edit of the file is detected.
     var overriddenPolicy: ReplicationPolicy?
     var lost: LostPartitions?
 
-    /// The record of a name, of a removed node too.
+    /// The record with this name, even if the node was removed.
     func node(named name: String) -> NodeRecord? { nodes.first { $0.name == name } }
 
     /// The members of the cluster.
@@ -41,7 +41,7 @@ struct ControllerState: Hashable, Sendable, Codable {
 }
 
 extension ControllerState {
-    /// Turns the drain of a lost node into a repair, unless that has begun already.
+    /// Turns the drain of a node whose data is lost into a repair, unless a repair has already started.
     mutating func lose(_ node: NodeID) {
         guard let drain = work.firstIndex(where: { $0.kind == .drain && $0.node == node }) else { return }
         if work.contains(where: { $0.kind == .repair && $0.node == node }) {
@@ -51,7 +51,7 @@ extension ControllerState {
         }
     }
 
-    /// Members missing from a folder of an earlier version get their defaults.
+    /// Fields that are missing from the state of an earlier release get their defaults.
     init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: CodingKeys.self)
         format = try container.decode(Int.self, forKey: .format)
@@ -71,7 +71,8 @@ extension ControllerState {
     }
 }
 
-/// The partitions that recoveries have continued without a replica of, until a restore covers them.
+/// The partitions that recoveries have continued without a complete replica. They stay listed until a restore covers
+/// them.
 struct LostPartitions: Hashable, Sendable, Codable {
     let numbers: [Int]
     /// The time of the last such recovery, in milliseconds since 1970.
@@ -83,7 +84,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var name: String
     var id: NodeID
     var incarnation: UInt64
-    /// The highest boot counter and durable position seen; stored within seconds.
+    /// The highest boot counter and durable journal position seen. They are stored within seconds.
     var boot: UInt64
     var durable: UInt64
     var address: String
@@ -91,9 +92,9 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var controlAddress: String?
     var zone: String
     var isDraining = false
-    /// Whether the end of draining was announced.
+    /// Whether the completion of the drain has been announced.
     var isDrained = false
-    /// Whether a person wants the node removed once it holds nothing.
+    /// Whether the node is to be removed once it has no replicas.
     var isRemoving = false
     /// `true` if the removal waits until the node has stopped, so that the node serves its clients until then.
     var isRemovalDeferred: Bool?
@@ -103,19 +104,19 @@ struct NodeRecord: Hashable, Sendable, Codable {
     /// See `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
     var launch: NodeLaunch?
-    /// Former incarnations of this node's folder, which must not return as this node.
+    /// Former incarnations of this node's data directory, which must not rejoin as this node.
     var retired: [UInt64] = []
 
-    /// The node's share of replicas compared with other nodes; `nil`: the standard.
+    /// The node's share of replicas relative to other nodes; `nil` for the default.
     var weight: Int?
 
     static let maximumRetired = 64
 
-    /// Set when the node's folder was restored from a copy, and a recovery gave it a new incarnation.
+    /// Set if the node's data directory was restored from a copy, and a recovery gave it a new incarnation.
     var renewal: Renewal?
 
     struct Renewal: Hashable, Sendable, Codable {
-        /// The previous incarnation, which the original machine of the copy has, too.
+        /// The previous incarnation, which the machine from which the copy was made also has.
         var incarnation: UInt64
         /// The fence of that recovery, which only the copy knows.
         var fence: UInt64
@@ -136,7 +137,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         launch = heartbeat.launch
     }
 
-    /// A member that has not sent a heartbeat, with what a map says about it.
+    /// Creates the record of a member that has not sent a heartbeat, from its entry in a map.
     init(_ info: NodeInfo) {
         name = info.name
         id = info.id

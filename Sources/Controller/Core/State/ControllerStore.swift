@@ -2,11 +2,11 @@ import FoundationEssentials
 import KVDocuments
 import KVProtocols
 
-/// The controller's state as metadata of a backend.
+/// Stores the controller's state as metadata in a backend.
 ///
-/// The map is stored in parts, under one of two alternating names. The head, which names the valid one and its
-/// checksum, comes last in the batch. Backends apply batches in order, so that a crash leaves the old head with the old
-/// map or the new head with the new map.
+/// The map is stored in parts, under one of two alternating names. The head, which holds the valid name and the map's
+/// checksum, comes last in the batch. Backends apply batches in order, so a crash leaves either the old head with the
+/// old map, or the new head with the new map.
 struct ControllerStore: StatePersistence {
     private struct Head: Codable {
         var state: ControllerState
@@ -34,8 +34,8 @@ struct ControllerStore: StatePersistence {
         encoder.outputFormatting = [.sortedKeys]
     }
 
-    /// - Throws: `StorageError`: `.damaged` when the stored bytes are invalid, `.foreign` when they are of a newer
-    ///   format, or the backend's errors.
+    /// - Throws: `StorageError`: `.damaged` if the stored bytes are invalid, `.foreign` if they have a newer format, or
+    ///   the backend's errors.
     mutating func load() throws(StorageError) -> StoredState {
         var loaded = StoredState()
         guard let bytes = try backend.metadata(.node, ControllerStore.headName) else { return loaded }
@@ -79,7 +79,7 @@ struct ControllerStore: StatePersistence {
         return try decode(bytes, "cluster map")
     }
 
-    /// Stores the state, and the map when it is given. Durable when it returns.
+    /// Stores the state, and the map if one is given. Durable on return.
     mutating func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError) {
         var batch: [StorageOperation] = []
         var next = pointer

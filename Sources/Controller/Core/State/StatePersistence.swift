@@ -4,7 +4,7 @@ import KVProtocols
 /// Where the controller keeps its state. Writes are durable on return.
 protocol StatePersistence {
     mutating func load() throws(StorageError) -> StoredState
-    /// Saves both atomically. A `nil` map leaves the stored map unchanged.
+    /// Saves the state and the map atomically. A `nil` map leaves the stored map unchanged.
     mutating func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError)
     /// Saves the changed segments of the log.
     func save(_ log: EventLog) throws(StorageError)
