@@ -29,7 +29,7 @@ struct Usage {
 
 func median(_ values: [Double]) -> Double { values.sorted()[values.count / 2] }
 
-/// The seconds until a write has succeeded, after which the other kinds of calls get their turn.
+/// Returns the seconds until the first write succeeds, and then also exercises the other kinds of calls.
 func exercise(_ cluster: TestCluster, since began: ContinuousClock.Instant) async throws -> Double {
     try await put(with: cluster.nodes[0].store, since: began)
     let seconds = (.now - began) / .seconds(1)
@@ -108,7 +108,8 @@ func rate(_ store: StoreClient, tasks: Int, writes: Bool, seconds: Double) async
 
 func calls(seconds: Double) async throws {
     try await withTestCluster(settings: production) { cluster in
-        // With the control ports, the HTTP client learns the leaders, and sends each call directly to its own.
+        // With the control ports, the HTTP client discovers the leaders, and sends each call directly to its key's
+        // leader.
         let remote = try StoreClient(cluster.members.map { "\($0.host):\($0.controlPort)" })
         let local = cluster.nodes[0].store
         _ = try await local.batch((0..<1_000).map { .put("key\($0)", [UInt8](repeating: 120, count: 100)) })

@@ -9,7 +9,7 @@ import NIOCore
 
 private let chosen = ProcessInfo.processInfo.environment["FUZZ_DECODER"] ?? ""
 
-/// A decoder may reject any input. It fails by trapping, by using memory wrongly, or by breaking a precondition here.
+/// A decoder may reject any input. A failure is a trap, a memory error, or a violated precondition here.
 @_cdecl("kv_fuzz")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ size: Int) {
     let input = UnsafeRawBufferPointer(start: data, count: size)
@@ -22,7 +22,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ size: Int) {
     }
 }
 
-/// A node forwards what it has decoded, so that must survive another round trip.
+/// A node forwards the messages that it has decoded, so they must survive another round trip.
 private func peerFrame(_ input: UnsafeRawBufferPointer) {
     _ = try? PeerHello(input)
     var messages: [PeerMessage] = []

@@ -25,7 +25,7 @@ final class Clients: @unchecked Sendable {
         workload = Workload(scenario: scenario, time: time)
     }
 
-    /// The requests that still need a response. Only a crash excuses a node from responding.
+    /// The requests that still need a response. A node may omit a response only if it crashes.
     var unanswered: [UInt64] {
         pending.filter { $0.value.isAlive || $0.value.core.isStopped && $0.value.core.operations.count > 0 }.keys
             .sorted()
@@ -52,7 +52,7 @@ final class Clients: @unchecked Sendable {
         }
     }
 
-    /// Reads or writes every key. Through all nodes, each request must succeed.
+    /// Reads or writes every key. If the probe uses all nodes, each request must succeed.
     func probe(writing: Bool, through some: [NodeHost]? = nil) {
         let processes = (some ?? hosts).compactMap(\.process)
         for (index, key) in scenario.keys.enumerated() where !processes.isEmpty {

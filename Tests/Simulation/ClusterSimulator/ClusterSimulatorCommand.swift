@@ -73,7 +73,7 @@ struct RunChecks: ParsableCommand {
 
 extension ClusterProfile: ExpressibleByArgument {}
 
-/// Flushes, so that the output shows how far a run got that then traps.
+/// Flushes, so that the output shows how far a run got before a trap.
 private func report(_ line: String) {
     print(line)
     fflush(nil)

@@ -53,7 +53,7 @@ final class ControllerFaults {
         return true
     }
 
-    /// The operator's part after the faults. Only a lost majority or an earlier recovery justifies a recovery.
+    /// The operator's actions after the faults. Only a lost majority or an earlier recovery justifies a recovery.
     func finishCommands(draining: NodeHost?) {
         if controller.map?.system == nil { controller.call { try $0.retire() } }
         // A command with an unknown outcome may have taken effect.

@@ -22,7 +22,7 @@ final class ControllerHost {
     /// Runs once, on the thread of the next embedded controller that writes its state.
     var beforeNextCommit: ((EmbeddedHost) -> Void)?
 
-    /// When a heartbeat of each name last reached any controller.
+    /// When a heartbeat from each node name last reached any controller.
     var lastHeartbeats: [String: UInt64] = [:]
     var afterTick: (ControllerCore) -> Void = { _ in }
 

@@ -5,7 +5,7 @@ import KVProtocols
 @testable import KVNode
 @testable import KVSimulator
 
-/// Starts copies of one or all data directories beside the running nodes, which must not be affected.
+/// Starts copies of one or all data directories alongside the running nodes, which must not be affected.
 struct CopyFault {
     private let cluster: SimulatedCluster
     private let time: Timeline
@@ -59,7 +59,8 @@ struct CopyFault {
         return copies
     }
 
-    /// The copy reaches the peers before the controller, or meets a controller that has not heard the original yet.
+    /// The copy reaches the peers before the controller, or reaches a controller that has no heartbeat from the
+    /// original yet.
     private func disturb(_ copy: NodeHost) {
         copy.process?.isMuted = true
         for _ in 0..<8 {
@@ -74,7 +75,7 @@ struct CopyFault {
 
     private func step(_ copies: [NodeHost]) {
         let processes: [NodeProcess] = copies.compactMap(\.process)
-        // Copies that can find each other before they find the controller are beyond its reach.
+        // The controller cannot stop copies that find each other before they find it.
         if processes.allSatisfy(\.hasReachedController), let process = processes.first {
             process.requireNoWrite(to: cluster.scenario.keys[0], partitions: cluster.scenario.partitions)
         }

@@ -18,7 +18,7 @@ final class Drive: @unchecked Sendable {
         var fullJournal: UInt64 = 0
     }
 
-    /// What each call takes in addition, but no longer than `until`.
+    /// The extra duration of each call. No delay extends beyond `until`.
     struct Delays {
         var sync: UInt64 = 0
         var flush: UInt64 = 0
@@ -28,9 +28,9 @@ final class Drive: @unchecked Sendable {
 
     var faults = Faults()
     var delays = Delays()
-    /// `nil` if the disk has no size.
+    /// `nil` if the disk's size is unlimited.
     var volume: Volume?
-    /// The cluster has continued without this node, so it may be told to set its data aside.
+    /// The cluster has continued without this node, so the node may be ordered to move its data aside.
     var isAbandoned = false
     private(set) var disk = SimulatedDisk()
     private(set) var backend: FakeBackend
@@ -89,7 +89,8 @@ final class Drive: @unchecked Sendable {
         return disk.state.withLock { $0.freeBytes } ?? .max
     }
 
-    /// Does nothing the second time: docs/reference/storage.md excludes a program that keeps taking freed space.
+    /// Does nothing the second time, because docs/reference/storage.md excludes a process that keeps taking freed
+    /// space.
     func fill(leaving left: Int) {
         guard volume?.foreignBytes == 0, case let taken = freeBytes - left, taken > 0 else { return }
         volume?.foreignBytes = taken
@@ -144,7 +145,8 @@ final class Drive: @unchecked Sendable {
         return isChanged
     }
 
-    /// The node does not sync them, because it creates them long before a disk fills up. Here that takes a second.
+    /// The node does not sync the reserve files, because it creates them long before a disk fills up. In a simulation,
+    /// a disk fills up within a second.
     private static func writeBackReserves(in image: inout DiskImage) {
         for path in image.names.keys.sorted() where ["piece-", "reserve", "spare-"].contains(where: path.contains) {
             if let id = image.id(of: path) { image.sync(id) }

@@ -18,7 +18,7 @@ struct EmptyFoundersFault {
         time.trace("fault: the founders restart empty")
         controller.settings.nodes = founders.map(\.name)
         let drives: [Drive] = founders.map { $0.exchangeDrive(for: Drive(scenario, host: $0.name, time: time)) }
-        // The heartbeats of the existing cluster arrive late, and perhaps never at the first node, or at no node.
+        // The existing cluster's heartbeats arrive late, and may never reach the first node, or any node.
         let (delay, unreached): (UInt64, Int) = (time.random.below(600_000), time.random.pick([0, 1, 1, 3]))
         controller.settings.allowsBootstrap = unreached < founders.count
         for sender in joined {

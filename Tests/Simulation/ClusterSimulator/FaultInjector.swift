@@ -83,7 +83,7 @@ final class FaultInjector {
             guard cluster.isFullyConnected else { return false }
             host.restartGracefully(downFor: time.duration(20, 400))
         case .foreignFile:
-            // Another program takes all or nearly all of the free space, once, on this node or on every node.
+            // Another process takes all or nearly all of the free space, once, on this node or on every node.
             let left = time.random.pick([0, 0, 8, 64]) * SpaceScenario.unit
             for victim in time.random.chance(0.5) ? [host] : cluster.hosts { victim.drive.fill(leaving: left) }
         case .oneWayPartition: network.cut(from: host.name, to: time.random.pick(others), for: 2 * duration)
@@ -171,7 +171,7 @@ final class FaultInjector {
         after(time.duration(20, 1_000), cluster.controller.start)
     }
 
-    /// The other nodes are slow, so their responses to one process reach the next.
+    /// The other nodes are slow, so their responses to one process reach its successor.
     private func crashRepeatedly(_ host: NodeHost) {
         for other in cluster.hosts where other !== host { other.drive.faults.slowWrites = time.now + 1_000_000 }
         for round in 0..<3 as Range<UInt64> {

@@ -4,12 +4,12 @@ import KVProtocols
 @testable import KVController
 @testable import KVSimulator
 
-/// Checks after the controller's ticks that the verdict is not `ok` while a member is down. It draws no random numbers
-/// and sends nothing. `OutageFault` checks the rest of the reported health.
+/// Checks after the controller's ticks that the health status is not `ok` while a member is down. It draws no random
+/// numbers and sends nothing. `OutageFault` checks the rest of the reported health.
 final class HealthOracle {
     /// `fail_after_ms`, and the time for peers to notice a power cut.
     private static let settling: UInt64 = 2_500_000
-    /// The controller does not count its own pauses as silence.
+    /// The controller does not count its own pauses as missed heartbeats.
     private static let pause: UInt64 = 900_000
 
     private unowned let cluster: SimulatedCluster

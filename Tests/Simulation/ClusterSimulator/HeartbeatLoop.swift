@@ -41,7 +41,7 @@ struct HeartbeatLoop: @unchecked Sendable {
         }.start()
     }
 
-    /// Stands for `ClusterBeacon`.
+    /// Stands in for `ClusterBeacon`.
     private func contactDroppedNodes(with heartbeat: Heartbeat) {
         guard let map = process.core.cluster.map, map.system != nil else { return }
         for node in map.dropped ?? [] where !network.isCut(from: process.name, to: node.name) {

@@ -104,7 +104,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         tick()
     }
 
-    /// - Parameter isSilent: after a power cut, nothing tells the peers that the connections are gone.
+    /// - Parameter isSilent: simulates a power cut, after which the peers get no sign that the connections are gone.
     func shutDown(isSilent: Bool) {
         (isListening, network.listeners[host]) = (false, nil)
         if !isSilent { links.forEach(drop) }
@@ -126,7 +126,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         if !connections.isEmpty { close(time.random.pick(connections)) }
     }
 
-    /// Redials, delivers what a short partition delayed, and times out silent connections.
+    /// Redials, delivers the messages that a short partition delayed, and times out silent connections.
     func tick() {
         guard isListening else { return }
         for link in links {

@@ -25,7 +25,7 @@ final class NodeProcess: @unchecked Sendable {
     var hasReachedController = false
     /// When its search last found a controller.
     var answeredAt: UInt64 = 0
-    /// When a heartbeat of it last reached a process that did not respond as a controller.
+    /// When one of its heartbeats last reached a process that did not respond as a controller.
     var searchedAt: UInt64 = 0
     /// Restarts the node with an empty data directory.
     var discardData: () -> Void = {}
@@ -172,7 +172,7 @@ final class NodeProcess: @unchecked Sendable {
     /// Sometimes longer than a write and its flush.
     private func readerDelay() -> UInt64 { time.random.around(time.random.chance(0.05) ? 120_000 : 500) }
 
-    /// Runs any one queued read, and announces it later.
+    /// Runs one arbitrary queued read, and announces it later.
     private func read() {
         scheduledReads -= 1
         guard let pool = storage.prefetcher.pool else { return }

@@ -7,7 +7,7 @@ import KVReplication
 @testable import KVSimulator
 
 /// Takes any number of nodes out of a converged cluster, waits until the reported health has settled, and compares it
-/// with what requests do. In the profile `policies`, the operator may then continue without those nodes.
+/// with the outcomes of requests. In the profile `policies`, the operator may then continue without those nodes.
 final class OutageFault {
     enum Kind: CaseIterable { case crash, powerCut, stop, isolation, hungDisk, cutOff, wipe }
 
@@ -51,7 +51,7 @@ final class OutageFault {
         for host in victims {
             host.drive.faults = Drive.Faults()
             host.process?.isMuted = false
-            // A hung sync has its end in the event queue already.
+            // The completion of a hung sync is already in the event queue.
             if kind == .hungDisk || kind == .stop { host.crash(downFor: 0) }
             host.start()
         }
@@ -116,7 +116,7 @@ final class OutageFault {
         cluster.controller.call { $0.view.now - $0.view.startedAt > 4_000 ? $0.snapshot() : nil } ?? nil
     }
 
-    /// It includes the nodes, because a late heartbeat revives its sender for `fail_after_ms`.
+    /// The summary includes the nodes, because a late heartbeat revives its sender for `fail_after_ms`.
     private func summary(_ state: StateDocument?) -> [String]? {
         guard let state else { return nil }
         let rows = state.partitions.map { "\($0.partition) \($0.epoch) \($0.reads!) \($0.writes!) \($0.leader ?? "")" }
@@ -172,7 +172,7 @@ final class OutageFault {
             time.fail(.health, "writes work: \(writes), but the verdict is \(health.verdict): \(health.reasons)")
         }
         guard let tolerated, victims.count <= tolerated else { return }
-        // Such a controller hears only the victims, so no request has been sent to the nodes that should still work.
+        // Such a controller reaches only the victims, so no request has been sent to the nodes that should still work.
         if isOnlyControllerIsolated {
             let survivors = cluster.hosts.filter { host in !victims.contains { $0 === host } }
             writes = attempt("probe", writing: true, at: survivors)
@@ -182,15 +182,16 @@ final class OutageFault {
         }
     }
 
-    /// Whether a victim has the active controller, and no other node has a replica of its state to take over with.
+    /// Whether a victim runs the active controller, and no other node has a replica of its state with which to take
+    /// over.
     private var isOnlyControllerIsolated: Bool {
         kind == .isolation && cluster.controller.map?.system?.members.count == 1
             && victims.contains { $0.name == cluster.controller.leader?.process.name }
     }
 
-    /// Sends one request per partition to every node that the controller can hear, outside the clients' history.
+    /// Sends one request per partition to every node that can reach the controller, outside the clients' history.
     /// - Parameter chosen: the nodes to send to instead.
-    /// - Returns: whether any of them succeeded, by partition.
+    /// - Returns: whether any of the requests succeeded, by partition.
     func attempt(_ name: String, writing: Bool, at chosen: [NodeHost]? = nil) -> [Bool] {
         let partitions = cluster.scenario.partitionIDs
         nonisolated(unsafe) var (successes, pending) = (partitions.map { _ in false }, 0)
@@ -213,7 +214,7 @@ final class OutageFault {
                     })
             }
         }
-        // Hung disks are judged a fixed time after these requests.
+        // Hung disks are checked a fixed time after these requests.
         time.run(for: 1_600_000) { pending == 0 && kind != .hungDisk }
         return successes
     }

@@ -5,8 +5,8 @@ import KVProtocols
 @testable import KVNode
 @testable import KVSimulator
 
-/// The operator of a cluster that has lost a quorum: checks the plan's statement about loss, and applies a plan that
-/// claims none. The clients' history then shows whether that was true.
+/// Acts as the operator of a cluster that has lost a quorum: checks the plan's statement about data loss, and applies a
+/// plan that claims none. The clients' history then shows whether that claim was true.
 struct OutageRecovery {
     private let cluster: SimulatedCluster
     private let outage: OutageFault

@@ -6,10 +6,10 @@ import KVReplication
 @testable import KVSimulator
 @testable import KVStorage
 
-/// Restores a node from an old copy while the controller is down. The first peer that it meets has missed everything
+/// Restores a node from an old copy while the controller is down. The first peer that it reaches has missed everything
 /// since the copy was made.
 ///
-/// Detection needs a reachable peer that remembers more, so this fault runs alone, on a cluster that has converged.
+/// Detection needs a reachable peer with newer state, so this fault runs alone, on a cluster that has converged.
 struct RollbackFault {
     private let cluster: SimulatedCluster
     private let time: Timeline
@@ -27,7 +27,7 @@ struct RollbackFault {
         separate(victim, from: [uninformed])
         let backup = victim.drive.backUp()
         for _ in 0..<time.random.pick([0, 0, 1, 2]) { restart([victim]) }
-        // As the leader, it would keep all writes from the victim, whose copy would then lack nothing.
+        // If this node were the leader, no write would reach the victim, whose copy would then lack nothing.
         uninformed.crash(downFor: 600_000_000)
         write(to: partition, on: victim)
         uninformed.start()

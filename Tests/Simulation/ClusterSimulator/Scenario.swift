@@ -36,7 +36,7 @@ enum ClusterProfile: String, CaseIterable {
     case policies
     /// Mostly subscribers to keyspace events and their writers, under the faults of `redisFailovers` and slow disks.
     case redisEvents
-    /// The same clients, under nothing but a rolling restart.
+    /// The same clients, with a rolling restart as the only fault.
     case redisHandOvers
     /// Disks have a size, and a `DiskFiller` writes large values.
     case fullDisks

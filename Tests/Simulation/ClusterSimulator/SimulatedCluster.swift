@@ -97,7 +97,7 @@ final class SimulatedCluster {
         controller.afterTick = HealthOracle(self).check
         controller.start()
         for host in hosts { host.start() }
-        // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
+        // The founder first waits for an existing cluster, and the faults should hit the steps after that wait.
         if scenario.profile == .founding { time.run(for: 2_200_000) } else { require { problem(draining: nil) } }
 
         let redis = scenario.redis.map { _ in RedisClients(self) }
@@ -152,7 +152,7 @@ final class SimulatedCluster {
         return controller.call { try $0.setPolicy(policy) } != nil
     }
 
-    /// Runs `kv recover` to its end. `nil` if the controller rejects it.
+    /// Runs `kv recover` to completion. `nil` if the controller rejects it.
     func recover(_ request: RecoveryRequest) -> RecoveryDocument? {
         guard controller.call({ try $0.beginRecovery(request) }) != nil else { return nil }
         while time.violations.isEmpty {
@@ -163,7 +163,7 @@ final class SimulatedCluster {
         return nil
     }
 
-    /// Runs until the cluster has converged, and the controller has heard every process since.
+    /// Runs until the cluster has converged, and the controller has since received a heartbeat from every process.
     func settle() {
         require { missingResponse ?? problem(draining: nil) }
         time.run(for: 1_000_000)
@@ -191,7 +191,7 @@ final class SimulatedCluster {
         }
     }
 
-    /// The only help from an operator.
+    /// The only operator intervention.
     private func followAdvice() {
         for host in hosts where host.process?.core.cluster.leftBehind?.wasServing == true { host.wipe(downFor: 0) }
         for host in hosts where host.isLost && controller.map?.nodes.contains(where: { $0.name == host.name }) == true {

@@ -83,7 +83,7 @@ final class Timeline: @unchecked Sendable {
     }
 }
 
-/// What the fixed seeds must exercise, in addition to every fault.
+/// The activities that the fixed seeds must exercise, in addition to every fault.
 enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, backups, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries

@@ -1,18 +1,19 @@
 @testable import KVTransport
 
-/// A connection's limited bandwidth. It empties the transport's real outbox as `PeerConnection` does: a frame of small
-/// messages and a piece of a large one take turns.
+/// A connection's limited bandwidth. It drains the transport's real outbox as `PeerConnection` does, alternating
+/// between a frame of small messages and a piece of a large one.
 final class Wire {
     private let outbox: PeerOutbox
     private let bytesPerSecond: UInt64
     private let time: Timeline
     private let deliver: ([PeerMessage], _ bytes: Int) -> Void
     private var large: (message: PeerMessage, bytesLeft: Int)?
-    /// When the bytes that the system has accepted will have left.
+    /// When the bytes that the operating system has accepted will have been sent.
     private var idleAt: UInt64 = 0
     private var isScheduled = false
 
-    /// What the channel and the socket hold. Nothing overtakes these bytes, and the outbox takes them for sent.
+    /// The capacity of the channel's and the socket's buffers. Nothing overtakes these bytes, and the outbox counts
+    /// them as sent.
     private static let bufferBytes = 256 << 10
 
     init(bytesPerSecond: UInt64, time: Timeline, deliver: @escaping ([PeerMessage], _ bytes: Int) -> Void) {

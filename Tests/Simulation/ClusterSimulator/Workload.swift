@@ -10,7 +10,7 @@ struct Workload {
     /// The last version that clients saw of each key.
     var versions: [Key: Version] = [:]
 
-    /// The checkers must accept that these keys vanish, so the others never get a TTL.
+    /// The checkers must accept that these keys vanish, so no other key ever gets a TTL.
     var expiringKeys: ArraySlice<Key> { scenario.keys.prefix(2) }
 
     func operation(id: UInt64) -> Operation {

@@ -22,7 +22,7 @@ struct Random {
         }
         return 0
     }
-    /// Around `mean`: half of it to one and a half.
+    /// A number from half of `mean` to one and a half times `mean`.
     mutating func around(_ mean: UInt64) -> UInt64 { mean / 2 + below(mean + 1) }
     mutating func shuffled<T>(_ items: [T]) -> [T] {
         var items = items

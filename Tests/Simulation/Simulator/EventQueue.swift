@@ -1,10 +1,10 @@
 import KVProtocols
 import KVReplication
 
-/// Something that will happen to the simulated world.
+/// A scheduled event in the simulated world.
 enum Event {
     case deliver(to: NodeID, from: NodeID, Header, Message)
-    /// What a node says to itself; lost when it restarts.
+    /// A message that a node sends to itself. It is lost when the node restarts.
     case ownMessage(NodeID, boot: Int, Header, Message)
     case tick(NodeID, boot: Int)
     case turnEnd(NodeID, boot: Int)
@@ -19,14 +19,14 @@ enum Event {
     case plan
     case controllerRestart(map: Membership)
     case restart(NodeID)
-    /// It crashes, and perhaps what it has just sent is lost.
+    /// The node crashes, and the messages that it has just sent may be lost.
     case breakdown(NodeID)
     case heal
     case client
     case fault
     case calm
 
-    /// The node that must be awake for it.
+    /// The node that must not be paused when this event runs.
     var node: NodeID? {
         switch self {
         case .deliver(let node, _, _, _), .ownMessage(let node, _, _, _), .tick(let node, _), .turnEnd(let node, _),
@@ -39,8 +39,8 @@ enum Event {
     }
 }
 
-/// Events by time, and in order of scheduling where times are equal: a binary heap, and in front of it a queue for
-/// immediate events, which are about half of all. Both hold only indices of events, which are large.
+/// Orders events by time, and events with equal times by scheduling order. It is a binary heap with a queue in front of
+/// it for immediate events, which are about half of all events. Both hold only indices, because events are large.
 struct EventQueue {
     private struct Entry {
         let time: UInt64
@@ -51,7 +51,7 @@ struct EventQueue {
     }
 
     private var heap: [Entry] = []
-    /// All of the time of the last event that was taken.
+    /// The immediate events, whose time is that of the last event that was dequeued.
     private var line: [Entry] = []
     private var lineHead = 0
     private var current: UInt64 = 0
@@ -97,14 +97,14 @@ struct EventQueue {
             next = first
         }
         current = next.time
-        // Lets go of what the event holds.
+        // Releases the event's payload.
         var event = Event.calm
         swap(&event, &events[next.place])
         free.append(next.place)
         return (next.time, event)
     }
 
-    /// Finds the place of `entry` from the top of the heap, whose first place is empty.
+    /// Sifts `entry` down from the root of the heap, which is vacant.
     private mutating func sink(_ entry: Entry) {
         var parent = 0
         while true {

@@ -1,4 +1,4 @@
-/// What may go wrong in a simulated world.
+/// The faults that a simulation can inject.
 public enum Fault: String, CaseIterable, Sendable {
     // Processes
     case crash, pause, resign
@@ -6,42 +6,42 @@ public enum Fault: String, CaseIterable, Sendable {
     case isolate, oneWay, split, ring, bridge, clog, wrongHint, heal
     // Disks
     case slowDisk, fullDisk, failedSync, damage
-    /// A node's disk is empty, an older copy of itself, or a copy of another node's: the node becomes a new member.
+    /// A node's disk is wiped, rolled back, or replaced with a copy of another node's. The node becomes a new member.
     case replaceDisk
-    // Clocks: of the wall, and the one that never goes back
+    // Clocks: the wall clock, and the monotonic clock
     case clockJump, leap
-    // Members: a random move, or what a person asks of the controller
+    // Membership: a random move, or an operator's request to the controller
     case reconfigure, join, drain, leave
     case controllerCrash
     // A backend that returns wrong results without an error
     case hideRecord, revertRecord, loseState
 }
 
-/// Which faults a run may see and how its clients behave. All numbers are drawn from the seed.
+/// A fault profile: which faults a run may see, and how its clients behave. All numbers are drawn from the seed.
 public enum Weather: String, CaseIterable, Sendable {
-    /// Everything, each in a strength that the seed draws, often none: the one to run most.
+    /// All faults, each with an intensity that the seed draws, which is often zero. This is the profile to run most.
     case swarm
-    /// What the first version of the simulator did; its seeds stay what they were.
+    /// The behavior of the simulator's first version, whose seeds must keep producing the same runs.
     case classic
     case network, disks, clocks
-    /// Moves in quick succession, changed in the middle.
+    /// Moves in quick succession, which are changed while in progress.
     case membership
-    /// As above, but each move may also change the quorum sizes.
+    /// Like `membership`, but each move may also change the quorum sizes.
     case quorums
-    /// Moves are made by the real failure detector and planner, in a controller that crashes and forgets.
+    /// The real failure detector and planner make the moves, in a controller that crashes and loses state.
     case controller
-    /// Few keys, many conditional writes at the same time.
+    /// Few keys, and many concurrent conditional writes.
     case contention
-    /// Deletes, and messages that arrive seconds after their subject was forgotten.
+    /// Deletes, and messages that arrive seconds after their key was purged.
     case tombstones
-    /// Several keys at a time, all or nothing.
+    /// Atomic operations on several keys.
     case transactions
     /// One backend at a time silently hides records, returns older ones, or loses the partition's state.
     case corruption
-    /// Long runs with many operations at a time, checked by versions.
+    /// Long runs with many concurrent operations, checked by versions.
     case busy
 
-    /// Relative frequency of each fault; `nil`: the seed draws it.
+    /// The relative frequency of a fault; `nil` if the seed draws it.
     func weight(_ fault: Fault) -> Int? {
         switch fault {
         case .join, .drain, .leave, .controllerCrash: return self == .controller ? nil : 0

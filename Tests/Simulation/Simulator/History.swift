@@ -5,10 +5,10 @@ public import KVReplication
 public struct Call: Sendable {
     public var id: UInt64
     public var operation: Operation
-    /// What the leader's wall clock said; judges expiry.
+    /// The time on the leader's wall clock, which decides expiry.
     public var wall: UInt64
     public var invoked: UInt64
-    /// `nil` when no answer came: the operation may take effect at any time after `invoked`, or never.
+    /// `nil` if there was no response. The operation may then take effect at any time after `invoked`, or never.
     public var returned: UInt64?
     public var outcome: Outcome?
 
@@ -24,8 +24,8 @@ public struct Call: Sendable {
         self.outcome = outcome
     }
 
-    /// Whether it has to be explained at all: what was refused must not have happened, and an unanswered read says
-    /// nothing.
+    /// Whether the checker has to explain this call. A rejected call must not have taken effect, and a read without a
+    /// response provides no information.
     var counts: Bool {
         if case .transaction = operation { return false }
         return switch outcome {
@@ -51,12 +51,13 @@ struct KeyState: Hashable {
     var floor: Version = .zero
 }
 
-/// Whether one key's calls have an order that explains every answer: the search of Wing and Gong with Lowe's memory.
+/// Checks whether one key's calls have an order that explains every response, using the Wing and Gong search with
+/// Lowe's memoization.
 public struct LinearizabilityChecker {
     public enum Verdict: Hashable, Sendable {
         case linearizable
         case violated
-        /// The search was given up; counts as a failure of the test, not of the store.
+        /// The search was abandoned. This counts as a failure of the test, not of the store.
         case undecided
     }
 
@@ -67,7 +68,7 @@ public struct LinearizabilityChecker {
     /// For each call, the highest wall clock of any call of the key invoked before it returned. Nothing with a later
     /// expiry can have expired.
     private var walls: [UInt64] = []
-    /// The calls whose answers name a version.
+    /// The calls whose responses include a version.
     private let versions: [(index: Int, version: Version)]
 
     public init(_ history: [Call]) {
@@ -95,7 +96,8 @@ public struct LinearizabilityChecker {
         var stack = [start]
         while let place = stack.popLast() {
             func isDone(_ index: Int) -> Bool { place.done[index >> 6] & (1 << UInt64(index & 63)) != 0 }
-            // Calls are sorted by return: the first one left that was answered bounds what may come before it.
+            // Calls are sorted by return time, so the first remaining call with a response bounds which calls may
+            // precede it.
             guard let first = calls.indices.first(where: { !isDone($0) }), !calls[first].isOpen,
                 let deadline = calls[first].returned
             else { return .linearizable }
@@ -112,7 +114,7 @@ public struct LinearizabilityChecker {
         return .violated
     }
 
-    /// Whether a call that is still to come was answered with a version that is already passed: a dead end.
+    /// Whether a remaining call returned a version that the search has already passed, which is a dead end.
     private func leavesBehind(_ place: Place) -> Bool {
         for (index, version) in versions where version < place.state.floor {
             if place.done[index >> 6] & (1 << UInt64(index & 63)) == 0 { return true }
@@ -120,11 +122,11 @@ public struct LinearizabilityChecker {
         return false
     }
 
-    /// The version that an answer names.
+    /// The version in a call's response.
     private static func version(of call: Call) -> Version? {
         switch call.outcome {
         case .value(let record): record.version
-        // Version zero: the answer of a write that didn't name one.
+        // Version zero stands for a write whose response had no version.
         case .written(.zero, _, _, _): nil
         case .written(let version, _, _, _), .notANumber(let version): version
         case .conditionFailed(let version): version
@@ -132,7 +134,7 @@ public struct LinearizabilityChecker {
         }
     }
 
-    /// The states that the call may leave, if its answer fits the state before it; empty when it doesn't.
+    /// The states that the call may produce if its response is consistent with `state`; empty if it is not.
     static func outcomes(of call: Call, in state: KeyState, maximumWall: UInt64) -> [KeyState] {
         var results: [KeyState] = []
         let mustBeGone = state.expiresAt != 0 && state.expiresAt <= call.wall
@@ -170,7 +172,7 @@ public struct LinearizabilityChecker {
         }
     }
 
-    /// Takes in that the key's version is `current`, `nil` being no value.
+    /// Applies the observation that the key's version is `current`. `nil` means that the key has no value.
     private static func observe(_ current: Version?, _ state: KeyState) -> KeyState? {
         guard let current else { return state.value == nil ? state : nil }
         guard state.value != nil, current >= state.floor else { return nil }
@@ -196,7 +198,7 @@ public struct LinearizabilityChecker {
     private static func write(_ operation: Operation, version: Version?, number: Int64?, _ state: KeyState) -> KeyState?
     {
         if let version, version <= state.floor { return nil }
-        // A write on condition of a version happened while the key had one of them, not below the floor.
+        // A write conditional on versions took effect while the key had one of those versions, at or above the floor.
         switch operation {
         case .put(_, _, _, .version(let versions)), .delete(_, .version(let versions)):
             guard state.value != nil, versions.contains(where: { $0 >= state.floor }) else { return nil }

@@ -1,8 +1,8 @@
 import KVProtocols
 import KVReplication
 
-/// One operation as a line of a history file: what a fault test writes down and `kv-sim check` reads. Times are in
-/// nanoseconds of one clock; keys and values are text.
+/// One operation as a line of a history file, which a fault test writes and `kv-sim check` reads. Times are in
+/// nanoseconds on a single clock. Keys and values are text.
 public struct HistoryLine: Hashable, Sendable, Codable {
     public enum Name: String, Hashable, Sendable, Codable { case put, delete, get, cas, create, increment }
 
@@ -16,28 +16,28 @@ public struct HistoryLine: Hashable, Sendable, Codable {
     public var key: String
     public var op: Name
     public var start: UInt64
-    /// `nil` when no answer came.
+    /// `nil` if there was no response.
     public var end: UInt64?
     public var outcome: Ending
-    /// What was written or read; of an increment its result.
+    /// The value that was written or read, or the result of an increment.
     public var value: String?
-    /// The version of the record written or read, or of the one that made a condition fail; `nil` when the answer had
+    /// The version of the record that was written or read, or that made a condition fail; `nil` if the response had
     /// none.
     public var version: String?
-    /// What a cas was made on condition of.
+    /// The version that a compare-and-swap expected.
     public var expected: String?
     /// The amount of an increment; 1 when absent.
     public var by: Int64?
 }
 
-/// What makes a line of a history meaningless.
+/// Why a line of a history is invalid.
 public struct HistoryLineError: Error, CustomStringConvertible, Sendable {
     public let description: String
 }
 
 extension HistoryLine {
     /// The call in this line; `id` is its number in the file.
-    /// - Throws: `HistoryLineError` when a version is malformed, or the line lacks what its operation needs.
+    /// - Throws: `HistoryLineError` if a version is malformed, or the line lacks a field that its operation needs.
     public func call(id: UInt64) throws(HistoryLineError) -> Call {
         if let end, end < start { throw HistoryLineError(description: "it ends before it starts") }
         let operation = try operation()
@@ -80,7 +80,8 @@ extension HistoryLine {
         case .notApplied: return .refused(.failed)
         case .absent: return .absent
         case .conditionFailed:
-            // A missing version doesn't mean that there is none: such an answer only shows that nothing was written.
+            // A missing version does not mean that the key has none. Such a response only shows that nothing was
+            // written.
             return told.map { .conditionFailed(current: $0) } ?? .refused(.failed)
         case .ok where op == .get:
             guard let told, let value else {

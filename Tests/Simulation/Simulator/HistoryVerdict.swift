@@ -1,17 +1,17 @@
 import KVProtocols
 import KVReplication
 
-/// The verdict of all checkers on a history of many keys: the version chain of every key, and the full search for keys
-/// with few enough calls.
+/// The combined result of all checkers on a history of many keys: the version chain of every key, and the full search
+/// for keys with few enough calls.
 public struct HistoryVerdict: Sendable {
     public private(set) var violations: [Violation] = []
     public private(set) var keys = 0
-    /// Keys that were searched in full, and those of them where the search was given up.
+    /// The number of keys that got the full search, and the number of those whose search was abandoned.
     public private(set) var searched = 0
     public private(set) var undecided = 0
 
     /// - Parameters:
-    ///   - history: calls in any order; those without a key are passed over.
+    ///   - history: calls in any order; those without a key are skipped.
     ///   - searchLimit: keys with more calls are checked by their versions only.
     public init(_ history: [Call], searchLimit: Int = 200) {
         var byKey: [Key: [Call]] = [:]
@@ -44,7 +44,7 @@ public struct HistoryVerdict: Sendable {
 }
 
 extension Call: CustomStringConvertible {
-    /// Number, begin and end in milliseconds, operation and answer.
+    /// The ID, the start and end in milliseconds, the operation and the response.
     public var description: String {
         let end = returned.map { "\($0 / 1_000)" } ?? "…"
         return "#\(id) \(invoked / 1_000)–\(end) \(Words.text(operation)): \(outcome.map(Words.text) ?? "no answer")"

@@ -1,7 +1,8 @@
 public import KVProtocols
 import KVReplication
 
-/// One answered, unanswered or refused operation on one key, as the version-chain checker looks at it.
+/// One operation on one key, in the form that the version-chain checker uses. It may have completed, been rejected, or
+/// received no response.
 public struct Observation: Sendable {
     public enum Action: Hashable, Sendable {
         case read
@@ -17,32 +18,32 @@ public struct Observation: Sendable {
     }
 
     public enum Ending: Hashable, Sendable {
-        /// A read's answer.
+        /// The result of a read.
         case shown(Version, [UInt8])
         /// No value was found.
         case absent
-        /// `nil`: the answer didn't name the version.
+        /// `nil` if the response did not include the version.
         case written(Version?)
-        /// A condition failed; `nil`: the answer didn't name the current version.
+        /// A condition failed; `nil` if the response did not include the current version.
         case failed(Version?)
         /// The write may have happened, at any time after `start`.
         case unknown
-        /// The write was refused: it must never show.
+        /// The write was rejected, so it must never become visible.
         case notApplied
     }
 
     public var id: UInt64
     public var start: UInt64
-    /// `UInt64.max` when no answer came.
+    /// `UInt64.max` if there was no response.
     public var end: UInt64
     public var action: Action
-    /// What a write writes; `nil` deletes. Of an increment: its result, where it is known.
+    /// The value that a write writes; `nil` for a delete. For an increment, its result, if known.
     public var value: [UInt8]?
-    /// The value has an expiry: from then on the key may count as absent.
+    /// Whether the value has an expiry, so that the key may later be absent.
     public var mayExpire: Bool
     public var ending: Ending
 
-    /// `nil` for what says nothing about the key: a barrier, or a read without an answer.
+    /// `nil` for a call that provides no information about the key: a barrier, or a read without a response.
     public init?(_ call: Call) {
         id = call.id
         start = call.invoked

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// What kind of world a seed makes: sizes, policy, and how bad the weather is.
+/// The parameters that a seed draws for a run: sizes, policy, and fault intensity.
 struct Profile {
     var policy: ReplicationPolicy
     var nodes: [NodeID]
@@ -10,17 +10,17 @@ struct Profile {
     var walkPage: Int
     var loss: Double
     var duplication: Double
-    /// Share of messages and copies that arrive seconds late.
+    /// The share of messages and duplicates that arrive seconds late.
     var lateness: Double
     /// Microseconds.
     var delay: UInt64
     var jitter: UInt64
     var sync: UInt64
-    /// Microseconds between two client operations, and between two faults; on average.
+    /// The average time between two client operations, and between two faults, in microseconds.
     var operationInterval: UInt64
     var faultInterval: UInt64
     var operations = 60
-    /// Clients that ask at the same moment, up to; and the share of operations that are asked in company.
+    /// The maximum number of operations in a burst, and the probability of a burst.
     var burst = 4
     var burstiness = 0.2
     /// Relative frequency of each kind of fault.
@@ -41,7 +41,7 @@ struct Profile {
         walkPage = random.pick([1, 3, 8, 64])
         settings.syncWindow = random.pick([1, 3, 128])
         settings.repairWindow = settings.syncWindow == 128 ? 512 : settings.syncWindow
-        // Few are remembered in most worlds, so that walks are needed too.
+        // Most runs remember few recent changes, so that walks are needed too.
         settings.recentChanges = walkPage == 64 ? 512 : walkPage == 8 ? 0 : 2 * walkPage
         settings.maximumTail = random.pick([2, 8, 1_024])
         settings.maximumWaiting = random.pick([6, 1_000, 1_000])
@@ -54,14 +54,15 @@ struct Profile {
         operationInterval = random.pick([20_000, 60_000, 150_000])
         faultInterval = random.pick([100_000, 400_000, 1_500_000])
         faults = Self.faults(of: options.weather, random: &random)
-        // get, put, delete, compare, if-absent, increment, expiring put, barrier, transaction, one that only reads
+        // get, put, delete, compare, if-absent, increment, expiring put, barrier, transaction, read-only transaction
         mix = random.pick([
             [30, 25, 6, 15, 6, 12, 4, 2], [30, 10, 20, 10, 20, 5, 5, 0], [40, 20, 0, 40, 0, 0, 0, 0],
             [25, 15, 10, 10, 10, 10, 20, 0],
         ])
         adapt(to: options.weather, random: &random)
         if mix.count == 8 { mix += random.pick([[0, 0], [8, 4], [30, 10]]) }
-        // With a single copy of a record, a damaged one is lost; with no spare reader, its absence can't be proven.
+        // With a single replica of a record, a corrupt record is lost. Without a spare reader, its absence cannot be
+        // proven.
         if options.weather == .quorums || policy.write < 2 || policy.replicas < 3 || policy.read >= policy.replicas {
             faults.removeAll { $0.0 == .damage }
         }
@@ -97,7 +98,7 @@ struct Profile {
             faultInterval = random.pick([60_000, 200_000])
             if random.chance(0.5) { deleteOften() }
         case .controller:
-            // The controller counts in seconds: so must what happens.
+            // The controller's timeouts are in seconds, so operations and faults must be spaced on that scale.
             operations = 120
             operationInterval = random.pick([100_000, 300_000])
             faultInterval = random.pick([400_000, 2_000_000])

@@ -2,24 +2,24 @@ import KVPlacement
 import KVProtocols
 
 /// The controller of one partition, built from the real failure detector and planner. Its published state is on its
-/// disk; its beliefs about nodes are lost when it crashes. Times are in milliseconds.
+/// disk, and its view of the nodes is lost when it crashes. Times are in milliseconds.
 struct SimulatedController {
-    /// What a node says in a heartbeat.
+    /// A node's report in a heartbeat.
     struct Report: Hashable {
         var membership: Membership
         /// The ballot under which it leads.
         var ballot: Ballot?
         var isSynced: Bool
         var lagging: [NodeID] = []
-        /// It can make writes durable.
+        /// Whether the node can make writes durable.
         var isHealthy: Bool
         var isQuarantined = false
     }
 
-    /// What it published last, as far as it remembers: an older disk may have been put in.
+    /// The last membership that it published, according to its disk, which may have been rolled back.
     var map: Membership
     var isUp = true
-    /// Nodes know more than it does: its disk was rolled back, and it decides nothing.
+    /// Whether nodes have a newer map, which means that its disk was rolled back. It then makes no decisions.
     private(set) var isRolledBack = false
     let policy: ReplicationPolicy
     private(set) var known: [NodeID] = []
@@ -33,7 +33,7 @@ struct SimulatedController {
         self.policy = policy
     }
 
-    /// Starts again with what is on its disk: the map and who was asked to drain.
+    /// Restarts with the state on its disk: the map and the draining nodes.
     mutating func restart(map: Membership, nodes: [NodeID], now: UInt64) {
         self.map = map
         isUp = true
@@ -57,7 +57,7 @@ struct SimulatedController {
         detector.forget(node)
     }
 
-    /// A node got a new number: what it was is lost.
+    /// A node got a new ID, and its old identity is lost.
     mutating func replace(_ old: NodeID, by new: NodeID, now: UInt64) {
         let drains = draining.contains(old)
         forget(old)
@@ -72,7 +72,7 @@ struct SimulatedController {
         _ = detector.heard(node, healthy: report.isHealthy, now: Int(now / 1_000))
     }
 
-    /// What it would publish next.
+    /// The membership that it would publish next.
     mutating func plan(now: UInt64) -> Membership? {
         let time = Int(now / 1_000)
         _ = detector.step(now: time)

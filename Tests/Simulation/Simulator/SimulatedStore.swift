@@ -1,24 +1,24 @@
 public import KVProtocols
 public import KVReplication
 
-/// One member's disk, and what the machine sees of it: changes are visible at once and on the disk after a sync.
+/// One member's disk, and the machine's view of it. Changes are visible immediately, and durable after a sync.
 public struct SimulatedStore: ReplicaStore {
-    /// What is wrong with a stored record.
+    /// The kind of corruption of a stored record.
     enum Damage: Hashable, Sendable {
         case value
-        /// The version that it shows was never given to any record.
+        /// The record shows a version that was never assigned to any record.
         case version
         case whole
     }
 
-    /// What a damaged header shows: newer than anything.
+    /// The version that a corrupt header shows, which is newer than any real one.
     static let madeUp = Version(ballot: Ballot(counter: 1 << 40, node: NodeID(77)), sequence: 7)
 
     struct Slot: Hashable {
         var record: Record
         var damage: Damage?
 
-        /// What a digest and a walk make of it: a record of unknown version is accounted for as version zero.
+        /// The version that digests and walks use. A record of unknown version counts as version zero.
         var version: Version {
             switch damage {
             case nil, .value: record.version
@@ -35,7 +35,7 @@ public struct SimulatedStore: ReplicaStore {
         var newest = Version.zero
         var register: Register?
         var isRegisterDamaged = false
-        /// Of the records that the store was given. Corruption changes `slots` and leaves this alone.
+        /// The digest of the records that the store was given. Corruption changes `slots`, but not this.
         var digest = PartitionDigest()
         var quarantine: Version?
 
@@ -66,13 +66,13 @@ public struct SimulatedStore: ReplicaStore {
     private(set) var appended: UInt64 = 0
     private(set) var durable: UInt64 = 0
     private var stateAt: UInt64 = 0
-    /// What the last sync took from the disk, among it what it had put there itself.
+    /// The versions that the last sync purged or wiped from the disk, including those that it had just written.
     private var passed: [Key: Version] = [:]
     /// The digest after each staged change.
     private var stagedDigests: [PartitionDigest] = []
-    /// The keys that the scrub has reported, until they are replaced or the process ends.
+    /// The keys that the scrub has reported, until they are replaced or the process exits.
     private var reported: Set<Key> = []
-    /// The last records that reached the disk, by key: what a reverted page may show.
+    /// The last records that reached the disk, by key. A reverted page may show one of them.
     private(set) var history: [Key: [Record]] = [:]
 
     public init(state: PartitionState) {
@@ -80,7 +80,7 @@ public struct SimulatedStore: ReplicaStore {
         disk = visible
     }
 
-    // MARK: - As the machine sees it
+    // MARK: - The machine's view
 
     public var state: PartitionState { visible.state }
     public var newest: Version { visible.newest }
@@ -139,7 +139,7 @@ public struct SimulatedStore: ReplicaStore {
     }
 
     public func lastChanges(limit: Int) -> [RecentVersions.Entry] {
-        // A real store knows them from its journal, which was verified.
+        // A real store gets them from its journal, which was verified.
         let readable = visible.slots.filter { $0.value.damage == nil }
         let entries = readable.map { RecentVersions.Entry(key: $0.key, version: $0.value.record.version) }
         return entries.sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }.suffix(limit)
@@ -172,30 +172,30 @@ public struct SimulatedStore: ReplicaStore {
         return WalkPage(entries: entries, next: looked.count < keys.count ? looked.last : nil)
     }
 
-    // MARK: - As the simulator sees it
+    // MARK: - The simulator's view
 
     var recomputedDigest: PartitionDigest { visible.recomputedDigest }
 
-    /// Everything staged reached the disk.
+    /// Makes all staged changes durable.
     public mutating func syncAll() { sync(upTo: appended) }
 
-    /// Spoils what is stored of the key: its value only, or its header too.
+    /// Corrupts the key's stored record: only its value, or its header too.
     public mutating func damage(_ key: Key, wholly: Bool) {
         if spoil(key, wholly ? .whole : .value), wholly { reported.insert(key) }
     }
 
-    /// Spoils the register, if there is one; a new one mends it.
+    /// Corrupts the transaction record, if there is one. Writing a new one repairs it.
     mutating func damageRegister() {
         guard disk.register != nil, visible.register == disk.register else { return }
         disk.isRegisterDamaged = true
         visible.isRegisterDamaged = true
     }
 
-    /// Spoils the key's header so that it shows a version that no record ever had.
+    /// Corrupts the key's header so that it shows a version that no record ever had.
     public mutating func makeUpVersion(of key: Key) { _ = spoil(key, .version) }
 
-    /// Whether a record is damaged, even one hidden by a newer record that is not on the disk yet: a crash would bring
-    /// it back.
+    /// Whether any record is corrupt. This includes one that is hidden by a newer record that is not durable yet,
+    /// because a crash would bring it back.
     public var isDamaged: Bool {
         visible.slots.values.contains { $0.damage != nil } || disk.slots.values.contains { $0.damage != nil }
     }
@@ -205,7 +205,7 @@ public struct SimulatedStore: ReplicaStore {
         [visible, disk].contains { $0.quarantine != nil || $0.digest != $0.recomputedDigest }
     }
 
-    /// Silently returns `record` for the key from now on; `nil` hides the key. Unflushed writes are out of reach.
+    /// Silently returns `record` for the key from now on; `nil` hides the key. Unflushed writes are not affected.
     /// - Returns: whether that changed anything.
     @discardableResult
     public mutating func falsify(_ key: Key, as record: Record?) -> Bool {
@@ -223,13 +223,13 @@ public struct SimulatedStore: ReplicaStore {
         visible.state = .empty
     }
 
-    /// Whether the disk has this version of the key or a newer one, or had it for a moment during the last sync, which
-    /// went on to a purge or a wipe: an acknowledgement is then as true as if it had been given at that moment.
+    /// Whether the disk has this version of the key or a newer one, or had it briefly during the last sync, before that
+    /// sync applied a purge or a wipe. An acknowledgement is then as valid as if it had been sent at that moment.
     public func reached(_ key: Key, _ version: Version) -> Bool {
         (disk.slots[key].map { $0.record.version >= version } ?? false) || (passed[key].map { $0 >= version } ?? false)
     }
 
-    /// Everything staged up to `position` reached the disk.
+    /// Makes the staged changes up to `position` durable.
     public mutating func sync(upTo position: UInt64) {
         guard position > durable else { return }
         let count = Int(min(position, appended) - durable)
@@ -249,7 +249,7 @@ public struct SimulatedStore: ReplicaStore {
         durable += UInt64(count)
     }
 
-    /// The process ends. Of what was not durable, the first `kept` changes happen to be on the disk.
+    /// Simulates a crash. Of the changes that were not durable, the first `kept` happen to reach the disk.
     public mutating func crash(keeping kept: Int) {
         sync(upTo: durable + UInt64(min(kept, staged.count)))
         staged = []
@@ -259,13 +259,13 @@ public struct SimulatedStore: ReplicaStore {
         (stagedDigests, reported) = ([], [])
     }
 
-    /// Another disk is put in.
+    /// Replaces the disk.
     mutating func replace(by image: Image) {
         disk = image
         crash(keeping: 0)
     }
 
-    /// Spoils a record on the disk; does nothing when a newer one is on its way there.
+    /// Corrupts a record on the disk. Does nothing if a newer record is staged.
     mutating func spoil(_ key: Key, _ damage: Damage) -> Bool {
         guard var slot = disk.slots[key], visible.slots[key] == slot, slot.damage == nil else { return false }
         slot.damage = damage
@@ -274,7 +274,7 @@ public struct SimulatedStore: ReplicaStore {
         return true
     }
 
-    /// Reads everything and marks what fails verification, as a node does in quiet times. Returns the affected keys in
+    /// Reads all records and marks those that fail verification, as a node does when idle. Returns the affected keys in
     /// ascending order.
     @discardableResult
     public mutating func scrub() -> [Key] {

@@ -1,20 +1,20 @@
 public import KVProtocols
 
-/// A replica group of real machines in one thread: network, disks, clocks, controller and clients are simulated, and
-/// all chance comes from one seed, so the same seed gives the same run, bit for bit, in every process.
+/// A replica group of real state machines in one thread. The network, disks, clocks, controller and clients are
+/// simulated. All randomness comes from one seed, so the same seed gives the same run, bit for bit, in every process.
 ///
-/// A run has two parts: bad weather, in which everything fails that may fail; then calm, in which within a bounded time
-/// a leader must be there, in sync, every member must hold the same, and operations must be answered.
+/// A run has two phases. In the fault phase, every permitted fault is injected. In the calm phase, within a bounded
+/// time, there must be a synced leader, all members must hold the same records, and operations must get responses.
 public struct Simulation {
     public struct Options: Sendable {
         public var weather = Weather.swarm
-        /// Client operations in bad weather; `nil`: as many as the weather asks for.
+        /// The number of client operations in the fault phase; `nil` for the profile's default.
         public var operations: Int?
-        /// `nil`: the seed chooses.
+        /// `nil` lets the seed choose.
         public var policy: ReplicationPolicy?
-        /// The number of last events to keep as text; 0 keeps none and is much faster.
+        /// The number of most recent events to keep as text; 0 keeps none and is much faster.
         public var storyLength = 0
-        /// Milliseconds of calm after which everything must be well.
+        /// The time limit for recovery in the calm phase, in milliseconds.
         public var calmBound: UInt64 = 60_000
         public var faults = true
         public var mode = Mode.liveness
@@ -23,16 +23,16 @@ public struct Simulation {
     }
 
     public enum Mode: String, CaseIterable, Sendable {
-        /// Stops with the bad weather: only what was answered is judged.
+        /// Stops after the fault phase, and checks only the responses so far.
         case safety
-        /// Goes on into calm, in which all must become well.
+        /// Continues into the calm phase, in which the group must recover.
         case liveness
     }
 
-    /// What a run found.
+    /// The result of a run.
     public struct Report: Sendable {
         public var seed: UInt64
-        /// Empty when all is well; otherwise what was broken.
+        /// The violations found; empty if the run passed.
         public var violations: [Violation] = []
         /// A hash of everything that happened.
         public var hash: UInt64 = 0
@@ -40,7 +40,7 @@ public struct Simulation {
         public var story: [String] = []
         public var history: [Call] = []
 
-        /// What a failed test shows: what is wrong, how it came about.
+        /// The output of a failed test: the violations, and the events that led to them.
         public var description: String {
             guard !violations.isEmpty else { return "seed \(seed): all is well" }
             return (["seed \(seed):"] + violations.map(\.description) + ["", "The last events:"] + story)
@@ -56,7 +56,7 @@ public struct Simulation {
         self.options = options
     }
 
-    /// Runs once; a failed run is run again with its story recorded.
+    /// Runs once. A failed run is repeated with its event trace recorded.
     public func run() -> Report {
         let report = World(seed: seed, options: options).run()
         guard !report.violations.isEmpty, options.storyLength == 0 else { return report }
@@ -66,10 +66,10 @@ public struct Simulation {
     }
 }
 
-/// How much happened.
+/// The statistics of a run.
 public struct Figures: Sendable {
     public var events = 0
-    /// Operations that were asked, and how they ended.
+    /// The number of operations that were invoked, and their outcomes.
     public var operations = 0
     public var answered = 0
     public var unknown = 0
@@ -77,7 +77,7 @@ public struct Figures: Sendable {
     public var elections = 0
     public var purges = 0
     public var rememberships = 0
-    /// The changes reported to watchers, and how often one had lost some.
+    /// The number of changes reported to watchers, and how often a watcher missed some.
     public var changes = 0
     public var lostChanges = 0
     /// Faults by kind, in the order of `Fault.allCases`.
@@ -86,7 +86,7 @@ public struct Figures: Sendable {
     public var undecided = 0
     /// Microseconds of simulated time.
     public var simulated: UInt64 = 0
-    /// Milliseconds of calm until everything was well.
+    /// Milliseconds in the calm phase until the group had recovered.
     public var healing: UInt64 = 0
 
     public init() {}

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// Messages and changes in words, for the story of a failed run and for transcripts.
+/// Formats messages and changes as text, for the trace of a failed run and for transcripts.
 enum Words {
     static func text(_ message: Message) -> String {
         switch message {

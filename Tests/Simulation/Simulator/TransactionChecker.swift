@@ -2,9 +2,9 @@ import KVProtocols
 import KVReplication
 
 extension Call {
-    /// The call itself; a transaction as calls on single keys, with the same times. Whatever became of it, somebody may
-    /// have looked at all its keys: what was over at that moment is gone from then on, so each has a read without an
-    /// answer.
+    /// The call itself, or for a transaction, calls on single keys with the same times. Whatever the transaction's
+    /// outcome, it may have examined all its keys, and a key that had expired at that moment is gone from then on. Each
+    /// key therefore also gets a read without a response.
     var parts: [Call] {
         guard case .transaction(let transaction) = operation else { return [self] }
         var parts: [(Operation, Outcome?)]
@@ -25,15 +25,15 @@ extension Call {
     }
 }
 
-/// Whether transactions take effect as a whole. Versions of one partition are ordered as its changes are, so whoever
-/// saw some keys at one moment saw everything that was written before the newest of their versions.
+/// Checks that transactions are atomic. A partition's versions have the same order as its changes, so a call that reads
+/// several keys atomically must see everything that was written before the newest of their versions.
 struct TransactionChecker {
     private(set) var violations: [Violation] = []
 
     init(_ history: [Call]) {
         guard history.contains(where: { if case .transaction = $0.operation { true } else { false } }) else { return }
         lookForHalves(history)
-        // For each key its writes: the version, and the place in the order, which is that of the transaction's first.
+        // The writes of each key: the version, and the position in the order, which is the transaction's first version.
         var writes: [Key: [(version: Version, place: Version, id: UInt64)]] = [:]
         for call in history {
             let written = call.parts.compactMap { part -> (Key, Version)? in
@@ -65,8 +65,8 @@ struct TransactionChecker {
         }
     }
 
-    /// Whoever sees one write of a transaction sees the others, or what was written after them. This holds for
-    /// transactions without an answer, too: the values that they write are unique.
+    /// A call that sees one write of a transaction must see its other writes, or later ones. This also holds for
+    /// transactions without a response, because the values that they write are unique.
     private mutating func lookForHalves(_ history: [Call]) {
         var writers: [[UInt8]: Call] = [:]
         for call in history {
@@ -97,7 +97,8 @@ struct TransactionChecker {
                     {
                         report(id, writer, key, other, "which is older")
                     } else if views.contains(where: { view in
-                        // There the other key was as new already, and this transaction had not happened.
+                        // In that view, the other key was already at least as new, and this transaction had not
+                        // happened.
                         guard let then = view.shown[key], let there = view.shown[other] else { return false }
                         return then.version < record.version && then.value != value && there.version >= seen.version
                     }) {

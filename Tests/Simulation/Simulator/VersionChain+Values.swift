@@ -1,9 +1,9 @@
 import KVProtocols
 
-/// What the version-chain checker makes of values and conditions.
+/// The version-chain checker's checks of values and conditions.
 extension VersionChainChecker {
-    /// Checks versions that no answer claims to have written. They hold the previous value, written again by a leader,
-    /// or the value of a write with an unknown outcome, which takes effect once.
+    /// Checks versions that no response claims to have written. They must hold either the previous value, restamped by
+    /// a leader, or the value of a write with an unknown outcome, which takes effect once.
     mutating func checkValues() {
         var unknown: [[UInt8]: (place: Int, isSpent: Bool)] = [:]
         for (place, call) in calls.enumerated() where Self.isUnplaced(call) {
@@ -42,7 +42,7 @@ extension VersionChainChecker {
         }
     }
 
-    /// A conditional write happened directly after what it was compared with.
+    /// Checks that each conditional write directly follows the version that it was compared with.
     mutating func checkConditions() {
         for (place, call) in calls.enumerated() {
             if case .failed(let current?) = call.ending { checkFailure(place, current) }
@@ -98,7 +98,7 @@ extension VersionChainChecker {
         }
     }
 
-    /// Without an unknown write or an expiry nearby, a sum is exactly what was there and the amount.
+    /// Unless an unknown write or an expiry may interfere, a sum must equal the previous value plus the amount.
     private mutating func checkSum(_ place: Int, _ amount: Int64, before: Link?) {
         let call = calls[place]
         guard unknownWrites > call.end, !anyExpires, let sum = number(call.value) else { return }

@@ -1,21 +1,24 @@
 import KVProtocols
 import KVReplication
 
-/// Checks one key's history by the versions in the answers, in O(n log n), for histories too long to search.
+/// Checks one key's history by the versions in the responses, in O(n log n), for histories too long to search.
 ///
-/// Every record has its own version, so the versions give the order in which a correct store acted. The checker puts
-/// the observations into that order and asks: do two answers disagree about a version? Does the order contradict real
-/// time? Was a value shown that nobody wrote, that was refused, or that had already been replaced? Did a conditional
-/// write directly follow the version that it was compared with? It accepts every linearizable history, and some that
-/// are not: where an unknown write could explain an answer, it assumes that it does. `LinearizabilityChecker` misses
-/// nothing, in short histories.
+/// Every record has its own version, so the versions give the order in which a correct store acted. The checker sorts
+/// the observations into that order, and checks that:
+/// - no two responses disagree about a version;
+/// - the order does not contradict real time;
+/// - no read returned a value that was never written, was rejected, or had already been replaced;
+/// - each conditional write directly follows the version that it was compared with.
 ///
-/// Values of puts must be unique to their call.
+/// It accepts every linearizable history, and some that are not: where an unknown write could explain a response, it
+/// assumes that it does. `LinearizabilityChecker` misses nothing, but handles only short histories.
+///
+/// Each put must have a unique value.
 public struct VersionChainChecker {
-    /// What is wrong, in words; at most ten for each key.
+    /// Descriptions of the violations; at most ten for each key.
     public private(set) var violations: [String] = []
 
-    /// A point of the chain: at `version`, or after whatever it stands for was replaced.
+    /// A position in the chain: at `version`, or after that version was replaced.
     struct Bound {
         var version: Version = .zero
         var isPassed = false
@@ -29,7 +32,7 @@ public struct VersionChainChecker {
         let version: Version
         /// `nil` while only the version is known.
         var value: Value?
-        /// The call that wrote this link; `nil` for links written again by a leader, or by a call with an unknown
+        /// The call that wrote this link; `nil` for links restamped by a leader, or written by a call with an unknown
         /// outcome.
         var writer: Int?
         var firstReader: Int
@@ -42,8 +45,8 @@ public struct VersionChainChecker {
 
     let calls: [Observation]
     private(set) var links: [Link] = []
-    /// When the first write with an unknown place in the chain began: among deletes and values with an expiry, among
-    /// increments, and among all.
+    /// When the first write with an unknown position in the chain began: among deletes and values with an expiry, among
+    /// increments, and among all writes.
     var unknownDeletes: UInt64 = .max
     var unknownIncrements: UInt64 = .max
     var unknownWrites: UInt64 = .max
@@ -67,7 +70,7 @@ public struct VersionChainChecker {
         checkConditions()
     }
 
-    /// A write that may have happened at a place of the chain that no answer names.
+    /// Whether the call is a write that may have happened at a position in the chain that no response identifies.
     static func isUnplaced(_ call: Observation) -> Bool {
         call.ending == .unknown || call.ending == .written(nil)
     }
@@ -126,7 +129,7 @@ public struct VersionChainChecker {
         }
     }
 
-    /// The place of the first link whose version is at least `version`.
+    /// The index of the first link whose version is at least `version`.
     func place(of version: Version) -> Int {
         var low = 0
         var high = links.count
@@ -139,7 +142,8 @@ public struct VersionChainChecker {
 
     // MARK: - Real time
 
-    /// Walks through starts and ends in order of time. `floor` is how far the chain had got for certain.
+    /// Processes the starts and ends of calls in time order. `floor` is the position that the chain has certainly
+    /// reached.
     private mutating func checkRealTime() {
         let starts = calls.indices.sorted { (calls[$0].start, $0) < (calls[$1].start, $1) }
         let ends = calls.indices.filter { calls[$0].end != .max }.sorted { (calls[$0].end, $0) < (calls[$1].end, $1) }
@@ -156,7 +160,8 @@ public struct VersionChainChecker {
         }
     }
 
-    /// For each call: the lowest version that a call begun after its end wrote; what it saw must lie below.
+    /// For each call, the lowest version written by a call that began after it ended. The version that it saw must be
+    /// lower.
     private func ceilings(_ starts: [Int]) -> [Version?] {
         var result = [Version?](repeating: nil, count: calls.count)
         let ends = calls.indices.filter { calls[$0].end != .max }.sorted { calls[$0].end > calls[$1].end }
@@ -174,7 +179,7 @@ public struct VersionChainChecker {
         return result
     }
 
-    /// Judges one answer against what was certain when its call began; says what is certain once it ended.
+    /// Checks one response against the floor at the start of its call, and returns the floor after the call ended.
     private mutating func judge(_ place: Int, from floor: Bound, ceiling: Version?) -> Bound? {
         let call = calls[place]
         switch call.ending {
@@ -202,7 +207,7 @@ public struct VersionChainChecker {
         }
     }
 
-    /// The earliest place of the chain at which the key can have been without a value.
+    /// The earliest position in the chain at which the key can have had no value.
     private mutating func absence(_ place: Int, from floor: Bound, ceiling: Version?) -> Bound? {
         if floor.isPassed || floor.version == .zero { return floor }
         let at = self.place(of: floor.version)
@@ -221,7 +226,7 @@ public struct VersionChainChecker {
         return nil
     }
 
-    /// Whether the record may have run out: its own write said so, or who wrote it is not known.
+    /// Whether the record may have expired: its write had an expiry, or its writer is unknown.
     private func canExpire(_ link: Link) -> Bool {
         guard anyExpires else { return false }
         guard let writer = link.writer else { return true }

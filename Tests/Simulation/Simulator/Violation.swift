@@ -1,32 +1,33 @@
-/// Something that must never be, and was.
+/// A violation of a property that must always hold.
 public struct Violation: Hashable, Sendable, CustomStringConvertible {
-    /// What the store promises, and a simulation watches.
+    /// The store's guarantees, which a simulation checks.
     public enum Property: String, Hashable, Sendable, CaseIterable {
-        /// The answers about each key have an order that explains them all.
+        /// The responses for each key have an order that explains them all.
         case linearizability
-        /// Versions grow in real time, and each is what its write made of the one before.
+        /// Versions grow in real time, and each one is the result of applying its write to the previous one.
         case versions
-        /// Acknowledged or shown records are on the disks of a write quorum of every member set in force; what a member
-        /// claims to hold, or promises, is on its own disk.
+        /// Records that were acknowledged or returned are on the disks of a write quorum of every active member set.
+        /// The records that a member claims to hold, and its promises, are on its own disk.
         case durability
-        /// Every operation is answered once; what was refused leaves no trace; reads are never unknown.
+        /// Every operation gets one response, a rejected operation leaves no trace, and a read's outcome is never
+        /// unknown.
         case outcomes
         /// No ballot leads twice, and at most one node leads under one.
         case ballots
-        /// Members tell the truth about their content.
+        /// Members report their content accurately.
         case digests
-        /// Watchers hear of chosen records only, in order, and of every one, or that some are lost.
+        /// Watchers receive only chosen records, in order. They receive every one, or a notice that some were missed.
         case watching
         /// A leader's internal state is consistent after every step.
         case invariants
-        /// When faults end, all members converge to the same, undamaged records, and other nodes to none.
+        /// When faults end, all members converge to the same intact records, and other nodes to none.
         case convergence
-        /// When faults end, there is a leader, moves end, and operations are answered within a limit.
+        /// When faults end, there is a leader, moves finish, and operations get responses within a time limit.
         case liveness
         /// The reported health, and a recovery's statement about loss, are true.
         case health
 
-        /// Whether it concerns what was answered, rather than whether anything is.
+        /// Whether the property concerns the correctness of responses, rather than progress.
         public var isSafety: Bool { self != .liveness && self != .convergence }
     }
 

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// The second part of a run: nothing fails any more, and all must become well.
+/// The calm phase of a run: there are no more faults, and the group must recover.
 extension World {
     func becomeCalm() {
         note("CALM")
@@ -46,7 +46,7 @@ extension World {
         now = max(now, end)
     }
 
-    /// `nil` when there is a leader whom all know and who has nothing left to do.
+    /// `nil` if there is a leader that all members know, and that has no work left.
     private func whatIsStuck() -> String? {
         guard !published.isJoint else { return "the move of \(Words.text(published)) is not over" }
         let wanted = min(profile.policy.replicas, profile.nodes.count - controller.draining.count)
@@ -71,7 +71,7 @@ extension World {
         return drained.isEmpty ? nil : "\(drained) still hold data, although they drain"
     }
 
-    /// `nil` when all members hold the same, and nobody else anything.
+    /// `nil` if all members hold the same records, and no other node holds any.
     private func whatDiffers() -> String? {
         guard let leader = published.members.first else { return nil }
         let reference = nodes[index(leader)].turn.store
@@ -96,7 +96,7 @@ extension World {
         store.visible.slots.mapValues(\.record.version)
     }
 
-    /// Every key is read, written, read, in calm: all must be answered, by the same leader.
+    /// Reads, writes and rereads every key in the calm phase. The same leader must respond to all of these requests.
     private func readEverything() {
         guard let leader = published.members.first, let ballot = nodes[index(leader)].process?.leadingBallot else {
             return
@@ -122,7 +122,7 @@ extension World {
         compareWatchers(with: leader)
     }
 
-    /// The history's verdict. Long histories are judged by their versions only.
+    /// Checks the history. Long histories are checked by their versions only.
     func judge() {
         let verdict = HistoryVerdict(calls, searchLimit: 120)
         for found in verdict.violations { violation(found.property, found.text) }

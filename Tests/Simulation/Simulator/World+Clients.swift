@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// Clients, and what is checked at the moment of an answer.
+/// The clients, and the checks that run at each response.
 extension World {
     func client() {
         guard !isCalm else { return }
@@ -109,7 +109,7 @@ extension World {
         return id
     }
 
-    /// `state` is the leader's before the step: afterwards it may have gone on to another membership.
+    /// `state` is the leader's state before the step, because the step may have moved it to another membership.
     func answered(_ reply: Output.Reply, by node: NodeID, under state: PartitionState) {
         hash.add(reply.id)
         hash.add(reply.outcome)
@@ -144,7 +144,7 @@ extension World {
             for part in calls[place].parts {
                 if case .written(let version, _, _, _) = part.outcome { remember(version, part.operation.key) }
             }
-            // The writes of the transaction are on their way: the moment at which it would come apart.
+            // The transaction's writes are in flight, so this is the moment at which a crash could break its atomicity.
             if outcomes.contains(where: { if case .written = $0 { true } else { false } }), !isCalm, random.chance(0.05)
             {
                 queue.schedule(.breakdown(node), at: now)
@@ -157,15 +157,17 @@ extension World {
         }
     }
 
-    /// A listing shows what the leader's store held when its barrier was asked. To clients that is a read of every key.
+    /// A listing shows the content of the leader's store when its barrier was requested. To clients, that is a read of
+    /// every key.
     private func listed(_ id: UInt64, leader: NodeID, _ state: PartitionState) {
         guard let (purgeEpoch, entries) = listings.removeValue(forKey: id) else { return }
         let barrier = calls[Int(id) - 1]
-        // What was deleted since may have been purged since: then no member holds it, and none has to.
+        // A key that has since been deleted may also have been purged. No member then holds it, and none has to.
         var state = state
         state.purgeEpoch = min(state.purgeEpoch, purgeEpoch)
         for (key, record) in entries {
-            // Nothing is said about what has expired: a listing hides it, and its end may not be written down.
+            // Expired records are not checked, because a listing hides them, and their expiry may not have been
+            // written.
             if let record, record.expiresAt != 0, record.expiresAt <= barrier.wall { continue }
             var call = barrier
             call.id = UInt64(calls.count + 1)
@@ -183,10 +185,10 @@ extension World {
         if recentVersions[key, default: []].count > 4 { recentVersions[key]?.removeFirst() }
     }
 
-    /// Checks that an acknowledged or shown record, or a newer one, is on the disks of a write quorum of every member
-    /// set in force. A member that knows more than the leader may have gone further.
-    /// - Parameter countsRegisters: a read may show the write of a chosen transaction, which is on the disks of a write
-    ///   quorum in their registers.
+    /// Checks that a record that was acknowledged or returned, or a newer one, is on the disks of a write quorum of
+    /// every active member set. A member that knows more than the leader may have advanced further.
+    /// - Parameter countsRegisters: a read may return the write of a chosen transaction, which a write quorum has on
+    ///   disk in its transaction records.
     func checkDurable(
         _ version: Version, _ key: Key?, leader: NodeID, _ state: PartitionState, countsRegisters: Bool = false
     ) {
@@ -219,7 +221,7 @@ extension World {
         }
     }
 
-    /// Looks at what a machine staged: nothing refused may ever be among it.
+    /// Checks the changes that a machine has staged, which must never include a rejected write.
     func inspect(_ node: SimulatedNode, count: Int) {
         for change in node.turn.store.staged.suffix(count) {
             note("\(node.id) stages \(Words.text(change))")
@@ -235,7 +237,7 @@ extension World {
                 violation(.outcomes, "#\(call) was refused, but \(node.id) stores it")
             }
         }
-        // Large states are examined as a whole only now and then.
+        // Large states get the full check only occasionally.
         guard profile.keys.count <= 8 || report.figures.events & 31 == 0 else { return }
         if node.turn.store.digest != node.turn.store.recomputedDigest, !node.turn.store.isDamaged,
             node.id != damagedNode

@@ -2,7 +2,7 @@ import KVPlacement
 import KVProtocols
 import KVReplication
 
-/// Moves: at random, or as the real planner wants them.
+/// Moves, either at random or from the real planner.
 extension World {
     func reconfigure() {
         let size = random.chance(0.15) ? max(1, profile.policy.replicas - 1) : profile.policy.replicas
@@ -14,7 +14,7 @@ extension World {
         publish(next)
     }
 
-    /// The sizes range from a write quorum of one copy to one of all copies.
+    /// The sizes range from a write quorum of one replica to a write quorum of all replicas.
     private func randomQuorum() -> Quorum {
         Quorum(write: Int(random.below(4)) + 1, read: Int(random.below(4)) + 1)
     }
@@ -37,7 +37,7 @@ extension World {
         }
     }
 
-    /// Every node tells the controller what it leads, and gets the newest membership back.
+    /// Every node reports its leadership to the controller, and receives the newest membership.
     func heartbeats() {
         queue.schedule(.heartbeats, at: now + 500_000)
         if isCalm { replaceLost() }
@@ -63,7 +63,7 @@ extension World {
         }
     }
 
-    /// When faults have ended, the code that otherwise moves members at random replaces lost ones.
+    /// When faults have ended, the code that otherwise moves members at random replaces members that lost their disks.
     private func replaceLost() {
         guard options.weather != .controller, let lostNode, published.members.contains(lostNode) else { return }
         let spare = profile.nodes.filter { !published.contains($0) } + published.everyone
@@ -83,7 +83,7 @@ extension World {
         guard controller.isUp else { return }
         controller.heard(from: node, report, now: now)
         if controller.isRolledBack {
-            // A person notices, and puts the newest disk back.
+            // An operator notices, and restores the newest disk.
             note("the controller knows less than \(node)")
             queue.schedule(.controllerRestart(map: published), at: now + 1_000_000)
             controller.isUp = false
@@ -97,8 +97,8 @@ extension World {
     func plan() {
         queue.schedule(.plan, at: now + 250_000)
         guard controller.isUp, let next = controller.plan(now: now) else { return }
-        // After a restart with an older disk, the controller may only wait until a node reports a newer map: one epoch
-        // must not name two memberships.
+        // After a restart with an older disk, the controller may only wait until a node reports a newer map, because
+        // one epoch must not identify two memberships.
         guard controller.map == published else { return }
         controller.map = next
         publish(next)

@@ -9,7 +9,7 @@ extension World {
     /// Whether every committed write is on two disks.
     var hasRedundancy: Bool { published.members.count > 1 && published.previous?.count != 1 }
 
-    /// Hides a record, or brings back an older one, even one whose tombstone was purged. Only one node of a run is hit.
+    /// Hides a record, or brings back an older one, even one whose tombstone was purged. Affects only one node per run.
     func falsify(_ victim: NodeID, isReverting: Bool) {
         let id = damagedNode ?? victim
         guard lostNode == nil, hasRedundancy, published.contains(id) else { return }
@@ -37,7 +37,7 @@ extension World {
         queue.schedule(.restart(id), at: now + random.around(20_000))
     }
 
-    /// The rebuild as a controller would see it that hears from every running node.
+    /// The rebuild as seen by a controller that receives heartbeats from every running node.
     var rebuild: ReplicaRebuild {
         let live = published.everyone.filter { node($0).process != nil }
         let corrupt = live.filter { node($0).process?.machine.isQuarantined == true }

@@ -1,9 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// What happens to disks.
+/// Disk faults.
 extension World {
-    /// A register can't be read after a restart, while others have it.
+    /// Makes a node's transaction record unreadable after a restart, while other members still have it.
     func damageRegisterSometimes(_ node: NodeID) {
         guard options.weather == .transactions, profile.policy.write > 1, nodes[index(node)].process == nil,
             [published.members, published.previous ?? published.members].allSatisfy({ $0.count > 1 }),
@@ -13,8 +13,8 @@ extension World {
         nodes[index(node)].turn.store.damageRegister()
     }
 
-    /// A sync fails: nothing that waits for it is ever said, the process does nothing any more, and is started again
-    /// after a while. Part of what it wrote may be on the disk all the same.
+    /// Fails a sync. No message that waits for it is ever sent, and the process halts until it is restarted after a
+    /// delay. Some of its writes may still have reached the disk.
     func failSync(_ node: NodeID) {
         let place = index(node)
         guard nodes[place].process != nil, !nodes[place].isFailed else { return }
@@ -47,7 +47,7 @@ extension World {
         queue.schedule(.disk(node, boot: boot, isFull: false), at: nodes[index(node)].fullUntil)
     }
 
-    /// One record of one node at a time: more would be a loss that no replication survives.
+    /// Corrupts one record of one node at a time, because more could be a loss that no replication survives.
     func damage(_ node: NodeID) {
         guard lostNode == nil, hasRedundancy else { return }
         if let damagedNode, nodes[index(damagedNode)].turn.store.isDamaged || damagedNode != node { return }
@@ -61,7 +61,7 @@ extension World {
         queue.schedule(.scrub(node, boot: boot), at: now + random.below(random.pick([1, 500_000, 3_000_000])))
     }
 
-    /// The node reads everything in quiet times, and tells its machine what fails verification.
+    /// The node reads all records when idle, and reports those that fail verification to its machine.
     func scrub(_ node: NodeID) {
         for key in nodes[index(node)].turn.store.scrub() {
             note("\(node)'s scrub finds the record of \(key) damaged")
@@ -70,8 +70,9 @@ extension World {
         step(node, .beginAudit(isUrgent: false))
     }
 
-    /// The node's disk is empty, rolled back or another's. Its number, by which its promises and copies counted, is not
-    /// used again: the controller gives it a new one, and it starts with whatever is on the disk.
+    /// Wipes the node's disk, rolls it back or replaces it with another node's. The node's ID, under which its promises
+    /// and records counted, is never reused. The controller assigns a new one, and the node starts with the disk's
+    /// content.
     func replaceDisk(_ node: NodeID) {
         guard canLose(node) else { return }
         let place = index(node)
@@ -104,14 +105,14 @@ extension World {
         queue.schedule(.restart(number), at: now + random.around(300_000))
     }
 
-    /// A copy may be lost when every chosen record is on another disk that is whole, and the members that are left can
-    /// be a quorum of each kind.
+    /// A replica may be lost if every chosen record is on another intact disk, and the remaining members can form both
+    /// kinds of quorum.
     func canLose(_ node: NodeID) -> Bool {
         if let lostNode, published.contains(lostNode) { return false }
         lostNode = nil
         guard profile.nodes.contains(node), !self.node(node).isGone else { return false }
         guard published.contains(node) else {
-            // It may be one that was moved away a moment ago, and whose copy still counts for those that don't know.
+            // The replica may just have been moved away, and still count for members that do not know that yet.
             return false
         }
         let count = published.members.count
@@ -119,7 +120,7 @@ extension World {
         guard !published.isJoint, max(policy.writeQuorum(of: count), policy.readQuorum(of: count)) < count,
             policy.writeQuorum(of: count) >= 2
         else { return false }
-        // What is damaged counts as lost already.
+        // A corrupt replica already counts as lost.
         if let damagedNode, damagedNode != node, !isIntact(damagedNode) { return false }
         let leader = published.members.first { self.node($0).isLeading }
         guard let leader, let machine = self.node(leader).process?.machine, machine.state.membership == published,

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// Bad weather, and its end.
+/// Fault injection, and the end of the fault phase.
 extension World {
     func fault() {
         guard !isCalm else { return }
@@ -12,7 +12,7 @@ extension World {
         case .crash: crashSome(node)
         case .pause:
             let end = now + random.around(random.pick([30_000, 400_000, 1_800_000]))
-            // What it slept through was put off to the end of the longer sleep.
+            // A pause is never shortened, because events have already been postponed to the end of the longer pause.
             nodes[index(node)].pausedUntil = max(end, nodes[index(node)].pausedUntil)
             note("\(node) sleeps")
         case .resign:
@@ -43,7 +43,7 @@ extension World {
         if let place = Fault.allCases.firstIndex(of: kind) { report.figures.faults[place] += 1 }
     }
 
-    /// Whom a fault hits: more often than not the one that leads, for there it matters most.
+    /// The node that a fault hits. More often than not it is the leader, where faults matter most.
     private func victim() -> NodeID {
         let node = random.pick(profile.nodes)
         guard options.weather != .classic, random.chance(0.5) else { return node }
@@ -89,7 +89,7 @@ extension World {
                 }
             }
         case .ring:
-            // Each reaches the next one only, and is reached by the one before.
+            // Each node reaches only the next one, and is reached only by the previous one.
             let order = random.shuffled(profile.nodes)
             for (place, from) in order.enumerated() {
                 for to in order where to != order[(place + 1) % order.count] { block(from, to) }
@@ -115,7 +115,7 @@ extension World {
         queue.schedule(.heal, at: now + random.around(random.pick([100_000, 1_500_000])))
     }
 
-    /// Some links hold back what they are given, and let it go one link after the other.
+    /// Some links hold back their messages, and then release them one link at a time.
     private func clog() {
         let node = random.pick(profile.nodes)
         for other in random.shuffled(profile.nodes) where other != node && random.chance(0.7) {
@@ -145,7 +145,7 @@ extension World {
         let delay = random.below(random.pick([1_000, 200_000]) as UInt64)
         queue.schedule(.hint(node, boot: boot, peer: peer, isBack: isBack), at: now + delay)
         if !isBack {
-            // However wrong or late: a connection that works is noticed in the end.
+            // However wrong or late the hints are, a working connection is eventually detected.
             queue.schedule(
                 .hint(node, boot: boot, peer: peer, isBack: true), at: now + delay + random.around(2_000_000))
         }

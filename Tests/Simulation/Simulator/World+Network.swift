@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// What happens to messages.
+/// Message delivery and its faults.
 extension World {
     /// The number of the link from one node to another.
     func link(_ from: NodeID, _ to: NodeID) -> Int { index(from) << 16 + index(to) }
@@ -27,7 +27,7 @@ extension World {
             return
         }
         guard !isBlocked(from, outgoing.to), !random.chance(profile.loss) else { return }
-        // A clogged link keeps everything for a while, then lets it through at once.
+        // A clogged link holds all messages for a while, and then releases them together.
         let free = clogged.isEmpty ? now : max(now, clogged[link(from, outgoing.to)] ?? 0)
         queue.schedule(event, at: free + delay())
         if random.chance(profile.duplication) { queue.schedule(event, at: now + 3 * delay()) }

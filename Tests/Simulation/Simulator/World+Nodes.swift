@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// What a crash ends.
+/// The state that a crash destroys.
 final class SimulatedProcess {
     private(set) var machine: PartitionMachine
     /// The machine's leading ballot after its last step. It is read so often that copies of the machine would cost more
@@ -40,24 +40,24 @@ final class SimulatedNode {
     let id: NodeID
     var turn: Turn<SimulatedStore>
     var process: SimulatedProcess?
-    /// Counts the starts of the process: what belongs to an earlier one is void.
+    /// Counts the starts of the process. Events from an earlier boot are ignored.
     var boot = 0
     var pausedUntil: UInt64 = 0
     var isSyncing = false
     var slowDiskUntil: UInt64 = 0
     var fullUntil: UInt64 = 0
-    /// Full to the brim: nothing becomes durable, not even a promise.
+    /// Until this time the disk is completely full, so nothing becomes durable, not even a promise.
     var stuckUntil: UInt64 = 0
-    /// A sync failed: the process does nothing any more until it is started again.
+    /// A sync failed, so the process halts until it is restarted.
     var isFailed = false
-    /// The disk is lost, and with it this member: it is never started again.
+    /// The disk is lost, and this member with it. It is never restarted.
     var isGone = false
-    /// What was on the disk at some earlier time.
+    /// An earlier image of the disk.
     var backup: SimulatedStore.Image?
-    /// What may leave once the store is durable up to `position`.
+    /// Messages that may be sent once the store is durable up to `position`.
     var held: [(position: UInt64, outgoing: [Outgoing])] = []
     var turnIsOpen = false
-    /// The local clock: a start, and a speed in thousandths.
+    /// The local clock: its start, and its speed in thousandths.
     var clockStart: UInt64
     var clockSpeed: UInt64
     var wallOffset: UInt64
@@ -72,9 +72,9 @@ final class SimulatedNode {
 
     var isLeading: Bool { process?.leadingBallot != nil }
 
-    /// Milliseconds of the clock that never goes back.
+    /// The monotonic clock, in milliseconds.
     func clock(_ now: UInt64) -> UInt64 { clockStart + now * clockSpeed / 1_000_000 }
-    /// Milliseconds since 1970, as this node believes.
+    /// This node's wall clock, in milliseconds since 1970.
     func wall(_ now: UInt64) -> UInt64 { wallOffset + now / 1_000 }
 }
 
@@ -106,8 +106,8 @@ extension World {
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
         if node.fullUntil > now { tellOfFullDisk(id) }
-        // Claims that no client is waiting: in every second life the leader then sends members everything that they
-        // lack at once.
+        // On every second boot, claims that no client is waiting. The leader then sends members their missing records
+        // concurrently.
         if node.boot % 2 == 0 { step(id, .repair(isAllowed: true, isCalm: true)) }
     }
 
@@ -126,7 +126,7 @@ extension World {
         for operation in pending.keys.sorted() where pending[operation]?.node == id { pending[operation] = nil }
     }
 
-    /// One input through a machine, and everything that follows from its output.
+    /// Passes one input to a machine, and handles its output.
     func step(_ id: NodeID, _ input: Input) {
         let node = node(id)
         guard let process = node.process, !node.isFailed else { return }

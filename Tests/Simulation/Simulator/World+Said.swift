@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// What is checked at the moment at which a member says something.
+/// The checks that run when a member sends a message.
 extension World {
     /// Checks a member's claims about itself, which must survive its process: they have to be on its disk when they are
     /// sent. Otherwise an error would show only if the member crashed a moment later and a leader had relied on it.
@@ -30,7 +30,8 @@ extension World {
     }
 
     private func checkHeld(_ key: Key, _ version: Version, by node: SimulatedNode) {
-        // What was purged or wiped since is on no disk any more, and needs not be; what was damaged since was there.
+        // A record that has since been purged or wiped is no longer on any disk, and need not be. One that has since
+        // been corrupted was on the disk.
         guard let held = node.turn.store.visible.slots[key]?.record.version, held >= version else { return }
         if !node.turn.store.reached(key, version) {
             violation(.durability, "\(node.id) says that it holds \(key) @\(version), which is not on its disk")

@@ -1,21 +1,21 @@
 import KVProtocols
 import KVReplication
 
-/// Watches the partition and repeatedly asks the current leader for changes.
+/// Watches the partition by polling the current leader for changes.
 struct Watcher {
-    /// How often it asks, of all events.
+    /// The fraction of events after which it polls.
     let eagerness: Double
-    /// The version up to which the watcher has heard of everything.
+    /// The version up to which the watcher has received every change.
     var position: Version?
-    /// The version since which it has heard of everything, or since it last lost something.
+    /// The version since which it has received every change: where it started, or where it last missed some.
     var since: Version?
     var told: [Key: Record] = [:]
-    /// All changes of each key that the watcher has heard of, in order.
+    /// All changes of each key that the watcher has received, in order.
     var story: [Key: [Record]] = [:]
 }
 
-/// Checks the promises of watching: only chosen records are reported, in order, and none is left out, not even one that
-/// was replaced a moment later. It has a random generator of its own, so that watchers don't change the run.
+/// Checks the guarantees of watches: only chosen records are reported, in order, and none is omitted, not even one that
+/// was replaced a moment later. It has its own random generator, so that watchers do not change the run.
 extension World {
     static let watchers = [Watcher(eagerness: 0.05), Watcher(eagerness: 0.002)]
 
@@ -30,7 +30,7 @@ extension World {
         }
     }
 
-    /// Returns whether the watcher has heard of everything there is.
+    /// Returns whether the watcher has received all changes.
     @discardableResult
     private func ask(_ leader: NodeID, for index: Int, limit: Int) -> Bool {
         let node = node(leader)
@@ -80,7 +80,7 @@ extension World {
         watchers[index].position = upTo
     }
 
-    /// Checks that the changes of each transaction stand together in one answer, from the first on.
+    /// Checks that the changes of each transaction arrive together in one response, starting with its first change.
     private func checkTogether(_ changes: [ChosenChange], from leader: NodeID) {
         var parts: [Version: [Version]] = [:]
         for change in changes {
@@ -99,7 +99,7 @@ extension World {
 
     private static func text(_ version: Version?) -> String { version?.description ?? "none" }
 
-    /// Checks, when faults have ended and everything was answered, that a continuous watcher knows the current content.
+    /// Checks that a continuous watcher knows the current content, once faults have ended and all calls have responses.
     func compareWatchers(with leader: NodeID) {
         let store = node(leader).turn.store
         for index in watchers.indices {
@@ -124,8 +124,8 @@ extension World {
         }
     }
 
-    /// Checks that every acknowledged write was reported, under its own version or under that with which a later leader
-    /// wrote it again. Reported changes must also have taken effect: to clients each is a read at some time.
+    /// Checks that every acknowledged write was reported, under its own version or under the version with which a later
+    /// leader restamped it. Reported changes must also have taken effect: to clients, each is a read at some time.
     private func compareStory(_ index: Int, since: Version) {
         for call in calls {
             guard case .written(let version, _, _, let number) = call.outcome, version > since,

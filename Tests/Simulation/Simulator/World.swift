@@ -1,13 +1,13 @@
 import KVProtocols
 import KVReplication
 
-/// Everything that a run consists of. Time is in microseconds.
+/// The whole state of a run. Time is in microseconds.
 final class World {
     let seed: UInt64
     let options: Simulation.Options
     var random: Random
     var profile: Profile
-    /// Every node that ever was, by number; `profile.nodes` lists those that are.
+    /// Every node that has ever existed, by number. `profile.nodes` lists the current ones.
     var nodes: [SimulatedNode]
     var queue = EventQueue()
     var now: UInt64 = 0
@@ -22,28 +22,29 @@ final class World {
     var controller: SimulatedController
     /// The controller's map at its last crash.
     var controllerBackup: Membership?
-    /// Links by number that let nothing through, and those that keep everything until a time.
+    /// The links, by number, that drop all messages, and those that hold all messages until a given time.
     var blocked: Set<Int> = []
     var clogged: [Int: UInt64] = [:]
     var isCalm = false
 
     var calls: [Call] = []
-    /// Calls not answered yet: where, and in which life of that node.
+    /// The calls that have no response yet, with the node and boot that received them.
     var pending: [UInt64: (node: NodeID, boot: Int)] = [:]
-    /// What the leader's store showed when a barrier was asked: once it is passed, a listing gives that out.
+    /// The content of the leader's store when a barrier was requested. A listing returns it once the barrier has
+    /// passed.
     var listings: [UInt64: (purgeEpoch: UInt64, entries: [(Key, Record?)])] = [:]
     var operationsLeft: Int
     var recentVersions: [Key: [Version]] = [:]
-    /// Values of puts, unique: which call wrote it.
+    /// The call that wrote each put's value. Values are unique.
     var writers: [[UInt8]: UInt64] = [:]
     var proposed: Set<UInt64> = []
     /// Which process led under a ballot.
     var leaders: [Ballot: (node: NodeID, boot: Int)] = [:]
-    /// What leaders sent together, as they said it last: confirmed it is as a whole.
+    /// The last batch of records that a leader sent in each round. A member confirms a batch as a whole.
     var copiedTogether: [Ballot: [UInt64: [KeyRecord]]] = [:]
-    /// The key of each write that a register has listed.
+    /// The key of each write that a transaction record has listed.
     var listedWrites: [Version: Key] = [:]
-    /// How many changes watchers have heard of each transaction.
+    /// The number of changes of each transaction that watchers have received.
     var toldTransactions: [Version: Int] = [:]
     var damagedNode: NodeID?
     /// The last node whose disk was lost, until its replica is elsewhere.
@@ -187,7 +188,7 @@ final class World {
 }
 
 extension Message {
-    /// Whether a full disk has no place for it.
+    /// Whether the message carries a record, for which a full disk has no space.
     var bringsRecord: Bool {
         switch self {
         case .accept, .register, .apply, .copy, .copyAll: true

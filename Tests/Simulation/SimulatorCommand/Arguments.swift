@@ -1,13 +1,13 @@
 import KVSimulator
 
-/// Something that a person typed and that can't be meant.
+/// An invalid command line.
 struct UsageError: Error {
     let message: String
 
     init(_ message: String) { self.message = message }
 }
 
-/// The words of a command line, taken one by one.
+/// The words of a command line, consumed one at a time.
 struct Arguments {
     private var words: ArraySlice<String>
 
@@ -23,15 +23,15 @@ struct Arguments {
     }
 }
 
-/// What `run` and `replay` have in common.
+/// The flags that `run` and `replay` share.
 struct WorldFlags {
     var options = Simulation.Options()
 
-    /// Takes a flag if it is one of these.
+    /// Consumes a flag if it is one of these.
     mutating func take(_ flag: String, _ arguments: inout Arguments) throws(UsageError) -> Bool {
         switch flag {
         case "--profile":
-            // One had another name in an earlier release.
+            // `tombstones` was called `burial` in an earlier release.
             options.weather = try arguments.value(of: flag) { Weather(rawValue: $0 == "burial" ? "tombstones" : $0) }
         case "--mode": options.mode = try arguments.value(of: flag) { Simulation.Mode(rawValue: $0) }
         case "--operations":
@@ -41,7 +41,7 @@ struct WorldFlags {
         return true
     }
 
-    /// How to type them again.
+    /// The flags as command-line text, to repeat the run.
     var text: String {
         var text = options.weather == .swarm ? "" : " --profile \(options.weather.rawValue)"
         if options.mode != .liveness { text += " --mode \(options.mode.rawValue)" }

@@ -2,7 +2,7 @@ import Foundation
 import KVReplication
 import KVSimulator
 
-/// Judges a history file.
+/// Checks a history file.
 struct CheckCommand {
     private let path: String
     private let searchLimit: Int

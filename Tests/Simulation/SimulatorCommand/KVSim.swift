@@ -1,7 +1,7 @@
 import Foundation
 import KVSimulator
 
-/// `kv-sim`: runs simulated replica groups, tells the story of one, checks histories.
+/// `kv-sim`: runs simulated replica groups, prints the trace of one run, and checks histories.
 @main struct KVSim {
     static let usage = """
         usage: kv-sim run --seeds 'A..<B' [--profile NAME] [--jobs N] [--mode safety|liveness] [--operations N] [--failures N]

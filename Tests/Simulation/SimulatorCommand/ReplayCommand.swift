@@ -1,6 +1,6 @@
 import KVSimulator
 
-/// Runs one seed and tells its story.
+/// Runs one seed and prints its trace.
 struct ReplayCommand {
     private var flags = WorldFlags()
     private let seed: UInt64

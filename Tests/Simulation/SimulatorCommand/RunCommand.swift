@@ -1,7 +1,7 @@
 import Foundation
 import KVSimulator
 
-/// Runs a range of seeds on several threads; reports failed seeds at once and figures at the end.
+/// Runs a range of seeds on several threads. It reports failed seeds immediately, and statistics at the end.
 struct RunCommand {
     private var flags = WorldFlags()
     private var seeds: Range<UInt64> = 0..<0
@@ -21,7 +21,7 @@ struct RunCommand {
         guard !seeds.isEmpty else { throw UsageError("run needs --seeds A..<B") }
     }
 
-    /// Parses a range as Swift writes it: `0..<100`, or `0...99`, which no shell takes for a redirection.
+    /// Parses a range in Swift syntax: `0..<100`, or `0...99`, which no shell mistakes for a redirection.
     private static func range(_ text: String) -> Range<UInt64>? {
         for (dots, isClosed) in [("..<", false), ("...", true)] {
             guard let place = text.firstRange(of: dots) else { continue }
@@ -62,13 +62,13 @@ struct RunCommand {
     }
 }
 
-/// What many runs came to.
+/// The totals of many runs.
 private struct Summary {
     private var figures = Figures()
     private var seeds = 0
     private(set) var failed = 0
     private var isUnsafe = false
-    /// A hash of all runs, whatever their order.
+    /// A hash of all runs, regardless of their order.
     private var hash: UInt64 = 0
 
     mutating func add(_ report: Simulation.Report) {

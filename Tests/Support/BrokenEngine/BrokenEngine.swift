@@ -2,43 +2,43 @@ import Glibc
 public import KVProtocols
 import Synchronization
 
-/// A small engine that is correct, or broken in one way, to test whether the conformance suite notices. It does real
-/// I/O: batches are appended to the file `log`, and the file `end`, replaced by renaming, holds the length of the
-/// committed part.
+/// A small backend that is correct, or broken in one way, to test whether the conformance suite notices. It does real
+/// I/O: batches are appended to the file `log`, and the file `end`, which is replaced by renaming, holds the length of
+/// the committed part.
 public final class BrokenEngine: StorageBackend {
     public enum Fault: String, CaseIterable, Sendable {
         case none
-        /// Leaves the log to the kernel.
+        /// Does not sync the log, and leaves writing it back to the kernel.
         case acknowledgesBeforeSync
-        /// Doesn't sync the folder behind the new name.
+        /// Does not sync the directory after a rename.
         case renamesWithoutFolderSync
-        /// Takes the names that it finds for durable.
+        /// Assumes that the directory entries that it finds are durable.
         case opensWithoutSync
         /// Makes nothing durable.
         case neverSyncs
-        /// Lets nobody read while it waits for the disk.
+        /// Blocks readers while it waits for the disk.
         case locksReadersOut
         /// Throws when another thread reads while it waits for the disk.
         case refusesReadersMeanwhile
-        /// Says where the log ends before it does.
+        /// Records the log's new end before it has written the log.
         case commitsBeforeLog
-        /// Takes a write that the disk had no space for as done.
+        /// Treats a write that failed for lack of space as successful.
         case ignoresFull
-        /// Takes a sync that failed as done.
+        /// Treats a failed sync as successful.
         case ignoresFailedSync
-        /// Writes the log through a descriptor that syncs, and takes a write that failed as done.
+        /// Writes the log through a synchronous descriptor, and treats a failed write as successful.
         case ignoresFailedDirectWrite
-        /// Writes the log with calls that sync, and takes one that failed as done.
+        /// Writes the log with calls that sync, and treats a failed call as successful.
         case ignoresFailedFlaggedWrite
-        /// Reports a failed sync, and goes on as if nothing had happened.
+        /// Reports a failed sync, and then continues as if nothing had happened.
         case forgetsPoison
-        /// Believes what it reads.
+        /// Does not verify the data that it reads.
         case servesWithoutChecksum
-        /// Takes a read that failed as a value of zeroes.
+        /// Returns a value of zeros if a read fails.
         case inventsOnFailedRead
-        /// Ends the process when no file can be opened.
+        /// Aborts the process when it runs out of file descriptors.
         case diesWithoutDescriptor
-        /// Takes a log that was cut off for a good one, and loses what it read first.
+        /// Accepts a truncated log as intact, and loses the records of its first partition.
         case losesOldRecords
     }
 

@@ -24,7 +24,7 @@ struct LogFile: Sendable {
         end = 0
         do throws(StorageError) {
             end = try committedEnd()
-            // A process that reads a file renamed by another one needs the new name to be durable.
+            // A process that reads a file that another process renamed needs the new name to be durable.
             if fault != .renamesWithoutFolderSync, fault != .opensWithoutSync { try sync(folder) }
             var status = stat()
             guard fstat(descriptor, &status) == 0, Int(status.st_size) >= end || fault == .losesOldRecords else {
@@ -98,7 +98,7 @@ struct LogFile: Sendable {
         }
     }
 
-    /// Writes the log such that it is durable when this returns; unless the fault says otherwise.
+    /// Writes the log so that it is durable when this returns, unless the fault prevents that.
     private func writeThrough(_ bytes: [UInt8]) throws(StorageError) {
         switch fault {
         case .acknowledgesBeforeSync: try write(bytes, descriptor, end)
@@ -137,7 +137,7 @@ struct LogFile: Sendable {
         end = next
     }
 
-    /// The log behind a commit.
+    /// Returns the log's state after committing `bytes`.
     func committing(_ bytes: [UInt8]) throws(StorageError) -> LogFile {
         var log = self
         try log.commit(bytes)

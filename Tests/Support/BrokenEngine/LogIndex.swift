@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// The place of each record and each named value in the log. An operation in the log consists of its kind, partition,
-/// length of key or name, record header or length and checksum of the value, key or name, a checksum over all that, and
-/// the value.
+/// The location of each record and each named value in the log. An operation in the log consists of its kind, its
+/// partition, the length of the key or name, the record header or the value's length and checksum, the key or name, a
+/// checksum over all of these, and the value.
 struct LogIndex: Sendable {
     struct Place: Sendable {
         var header: RecordHeader
@@ -76,8 +76,8 @@ struct LogIndex: Sendable {
         return end
     }
 
-    /// Notes a batch that will be written at `start`.
-    /// - Returns: its bytes.
+    /// Indexes a batch that will be written at `start`.
+    /// - Returns: the batch's bytes.
     mutating func append(_ batch: [StorageOperation], at start: Int) -> [UInt8] {
         var bytes: [UInt8] = []
         for operation in batch {

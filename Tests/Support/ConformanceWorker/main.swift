@@ -1,6 +1,6 @@
-// Runs engines for the conformance suite: those of the registry, broken ones and lax ones. By hand:
+// Runs backends for the conformance suite: those in the registry, broken ones and lax ones. To run it manually:
 //
-//     kv-conformance-worker TYPE FOLDER [TEXT IN NAMES OF CASES] [long] [OPTION=VALUE ...]
+//     kv-conformance-worker TYPE DIR [TEXT IN NAMES OF CASES] [long] [OPTION=VALUE ...]
 //     kv-conformance-worker plugin /tmp "after a power cut" library=.build/plugins/libkv_page.so
 import Glibc
 import KVBackends

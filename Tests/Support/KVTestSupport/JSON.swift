@@ -1,6 +1,6 @@
 import Foundation
 
-/// A JSON document to look into.
+/// A parsed JSON document that tests can inspect.
 package enum JSON: Hashable, Sendable, Decodable {
     case null
     case boolean(Bool)
@@ -30,7 +30,7 @@ package enum JSON: Hashable, Sendable, Decodable {
         }
     }
 
-    /// The member of that name; `null` when there is none.
+    /// The field with that name; `null` if there is none.
     package subscript(name: String) -> JSON {
         if case .object(let members) = self { members[name] ?? .null } else { .null }
     }
@@ -38,7 +38,7 @@ package enum JSON: Hashable, Sendable, Decodable {
     package var string: String? { if case .text(let text) = self { text } else { nil } }
     package var integer: Int? { if case .number(let number) = self { Int(exactly: number) } else { nil } }
     package var boolean: Bool? { if case .boolean(let value) = self { value } else { nil } }
-    /// The elements; none when it is no list.
+    /// The elements; empty if this is not a list.
     package var list: [JSON] { if case .list(let list) = self { list } else { [] } }
     package var strings: [String] { list.compactMap(\.string) }
 }

@@ -18,7 +18,7 @@ package final class TestFolder: Sendable {
 
     deinit { remove() }
 
-    /// Leftover files do not change what a test has shown, so errors are ignored.
+    /// Leftover files do not affect a test's result, so errors are ignored.
     package func remove() { try? FileManager.default.removeItem(atPath: path) }
 
     /// Every regular file below the directory.

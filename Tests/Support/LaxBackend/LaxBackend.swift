@@ -2,8 +2,8 @@ public import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Wraps a backend, and takes every freedom of the contract as far as the conformance suite allows. The table in
-/// docs/reference/backends.md lists them. A node must run on it as on any other backend.
+/// Wraps a backend, and uses every freedom that the contract grants, as far as the conformance suite allows. The table
+/// in docs/reference/backends.md lists them. A node must run on it as on any other backend.
 public final class LaxBackend: StorageBackend {
     public struct Habits: Sendable {
         /// The startup check needs atomic batches and ordered scans, so some stores must claim them.

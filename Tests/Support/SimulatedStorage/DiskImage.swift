@@ -1,14 +1,15 @@
-/// The content of a disk and of the system's cache above it. It is a value, so that every moment can be kept and
-/// examined after each possible power cut.
+/// The content of a disk and of the page cache above it. It is a value type, so that the state at every moment can be
+/// kept and examined after each possible power cut.
 struct DiskImage {
     static let sector = 512
 
-    /// One file: what programs read, what is on the disk, and which sectors differ because no sync reached them.
+    /// One file: its cached content, its content on disk, and the sectors that differ because they have not been
+    /// synced.
     struct Content {
         var cached: [UInt8]
         var disk: [UInt8]
         var dirty: Set<Int> = []
-        /// The file system may still forget that the file has this length.
+        /// If `false`, the file system may still lose the file's current length.
         var isLengthDurable = false
     }
 
@@ -17,7 +18,7 @@ struct DiskImage {
         case file(Int)
     }
 
-    /// A change of names that no sync of the folder has made durable.
+    /// A change of directory entries that no directory sync has made durable.
     enum NameChange {
         case add(String, Node)
         case remove(String)
@@ -28,7 +29,7 @@ struct DiskImage {
     enum Fate {
         case lost
         case kept
-        /// A sector of which this many bytes are new; anything else is kept.
+        /// Only this many bytes of a sector are new. Any other kind of change is kept.
         case torn(Int)
     }
 
@@ -36,18 +37,18 @@ struct DiskImage {
     private(set) var names: [String: Node] = ["/": .folder]
     private var durableNames: [String: Node] = ["/": .folder]
     private var changes: [(folder: String, change: NameChange)] = []
-    /// Files ever made.
+    /// The number of files ever created.
     private(set) var created = 0
 
     /// How many bytes at the end of each file have no space allocated.
     var holes: [Int: Int] = [:]
 
-    /// The space of all files.
+    /// The space that all files use.
     var bytes: Int {
         names.keys.compactMap(id(of:)).reduce(0) { $0 + (contents[$1]?.cached.count ?? 0) - holes[$1, default: 0] }
     }
 
-    // MARK: What programs do
+    // MARK: File system calls
 
     static func folder(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/"), slash != path.startIndex else { return "/" }
@@ -93,7 +94,7 @@ struct DiskImage {
         contents[id]?.isLengthDurable = true
     }
 
-    /// A sync that fails as on Linux: the pages count as clean from here on, but never reached the disk.
+    /// Fails a sync as Linux does: the pages are marked clean, but never reached the disk.
     mutating func failSync(_ id: Int) {
         contents[id]?.dirty = []
     }
@@ -103,7 +104,7 @@ struct DiskImage {
         changes.removeAll { $0.folder == path }
     }
 
-    /// Changes the bytes of a file behind everybody's back.
+    /// Silently changes the bytes of a file.
     mutating func damage(_ path: String, _ body: (inout [UInt8]) -> Void) {
         guard let id = id(of: path), var content = contents[id] else { return }
         body(&content.disk)
@@ -114,12 +115,12 @@ struct DiskImage {
 
     // MARK: Power cuts
 
-    /// Things that a power cut may keep or lose: each length, sector and name that was not synced.
+    /// The number of changes that a power cut may keep or lose: each length, sector and name that was not synced.
     var uncertain: Int {
         contents.values.reduce(changes.count) { $0 + $1.dirty.count + ($1.isLengthDurable ? 0 : 1) }
     }
 
-    /// Applies a power cut: `fates` decides what remains of each uncertain change, in an order that depends only on the
+    /// Applies a power cut. `fates` decides the result for each uncertain change, in an order that depends only on the
     /// history.
     mutating func crash(_ fates: [Fate]) {
         var next = fates.makeIterator()
@@ -147,7 +148,7 @@ struct DiskImage {
         contents = contents.filter { names.values.contains(.file($0.key)) }
     }
 
-    /// Whatever lay in a folder whose own name was lost.
+    /// Removes the entries of directories whose own entry was lost.
     private mutating func dropOrphans() {
         for path in durableNames.keys.sorted() where durableNames[Self.folder(of: path)] != .folder {
             durableNames[path] = nil
@@ -164,7 +165,7 @@ struct DiskImage {
         case .add(let path, let node): names[path] = node
         case .remove(let path): names[path] = nil
         case .rename(let path, let new, let node):
-            // Lost or not, the creation under the old name no longer matters: the file is where it was moved to.
+            // Whether or not the creation under the old name was lost, the file is now at its new path.
             names[path] = nil
             names[new] = node
         }

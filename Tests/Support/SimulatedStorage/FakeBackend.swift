@@ -2,7 +2,7 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A backend in memory whose content outlives it, as a disk would, and which fails when told to.
+/// An in-memory backend whose content outlives it, as a disk would, and which fails on demand.
 final class FakeBackend: StorageBackend {
     struct Content {
         var records: [PartitionID: [Key: Record]] = [:]
@@ -13,32 +13,32 @@ final class FakeBackend: StorageBackend {
         var content = Content()
         var isPoisoned = false
         var isClosed = false
-        /// The next calls of `apply` that throw this.
+        /// The errors that the next calls of `apply` throw.
         var failures: [StorageError] = []
-        /// Operations until the power goes.
+        /// The number of operations until a power cut.
         var operationsLeft: Int?
         var batches: [[StorageOperation]] = []
         var damaged: Set<Key> = []
         /// Names of metadata that fail verification.
         var damagedMetadata: Set<String> = []
         var reads = 0
-        /// What `statistics` says; a small empty disk unless given.
+        /// The result of `statistics`; a small empty disk by default.
         var figures: BackendStatistics?
         /// Called with the content during each `apply`, at every point where a crash may leave it.
         var observe: (@Sendable (Content) -> Void)?
     }
 
     let state = Mutex(State())
-    /// Holds every `apply` while true.
+    /// Blocks every `apply` while true.
     let isHeld = Monitor(false)
     /// A batch has arrived.
     let hasBatch = Monitor(false)
     let capabilities: BackendCapabilities
-    /// The most entries in one page, below what a request may ask for.
+    /// The maximum number of entries in one page, which is below the limit that a request may specify.
     let pageLimit: Int
 
-    /// Whether a crash may leave any operations of a batch, not just a prefix, as on a file system that orders names
-    /// only within a folder.
+    /// Whether a crash may leave any subset of a batch's operations, not just a prefix, as on a file system that orders
+    /// names only within a directory.
     let isUnordered: Bool
 
     init(atomic: Bool = true, durable: Bool = true, unordered: Bool = false, pageLimit: Int = 5) {
@@ -48,7 +48,7 @@ final class FakeBackend: StorageBackend {
         self.pageLimit = pageLimit
     }
 
-    /// Another process opens the same disk.
+    /// Simulates another process that opens the same disk.
     func reopened() -> FakeBackend {
         let other = FakeBackend(
             atomic: capabilities.atomicBatches, durable: capabilities.durable, unordered: isUnordered,

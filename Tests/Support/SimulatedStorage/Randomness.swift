@@ -10,7 +10,7 @@ extension SplitMix64 {
 }
 
 extension DiskImage {
-    /// After a power cut that was drawn.
+    /// The image after a random power cut.
     func crashed(_ randomness: inout Randomness) -> DiskImage {
         let fates = (0..<uncertain).map { _ -> Fate in
             switch Int.random(in: 0..<10, using: &randomness) {

@@ -2,7 +2,7 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A disk in memory that fails when told to and tells every step that it takes.
+/// An in-memory disk that fails on demand and reports every step that it takes.
 final class SimulatedDisk: StorageDisk {
     struct State {
         var image: DiskImage
@@ -12,9 +12,9 @@ final class SimulatedDisk: StorageDisk {
         var syncs = 0
         var writes = 0
         var isFull = false
-        /// Files that are there can be written and renamed, but no new one has room.
+        /// Existing files can be written and renamed, but there is no space for a new file.
         var refusesFiles = false
-        /// The number of files that can be created until others are removed; `nil`: any number.
+        /// The number of files that can be created until others are removed; `nil` for no limit.
         var filesLeft: Int?
         /// A rename finds the disk full if the file's old or new name begins with this.
         var rejectedRename: String?
@@ -30,10 +30,10 @@ final class SimulatedDisk: StorageDisk {
         var failsNextSync = false
         /// Reads of this file fail if they include this offset.
         var unreadable: (file: Int, offset: Int)?
-        /// These calls fail like this.
+        /// The calls with these numbers fail with `failure`.
         var failing: Range<Int> = 0..<0
         var failure = SimulatedDisk.broken
-        /// One of them was a sync.
+        /// Whether one of the failed calls was a sync.
         var hasFailedSync = false
 
         /// `nil` without a capacity.
@@ -60,12 +60,12 @@ final class SimulatedDisk: StorageDisk {
 
     enum Call {
         case change
-        /// Needs room.
+        /// Needs free space.
         case growth
         case sync
     }
 
-    /// One call: counts it, fails it if it is to fail, else does it and tells so.
+    /// Counts one call, and then either fails it, if requested, or performs and reports it.
     private func call<Result>(
         _ kind: Call, _ body: (inout State) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
@@ -214,7 +214,7 @@ final class SimulatedDisk: StorageDisk {
         state.withLock { _ = $0.locks.remove(path) }
     }
 
-    /// The power goes and comes back: any part of what was not synced is there.
+    /// Simulates a power cut, after which any part of the unsynced data may remain.
     func crash(_ randomness: inout Randomness) {
         let image = state.withLock { $0.image }.crashed(&randomness)
         state.withLock { $0 = State(image: image, calls: $0.calls, syncs: $0.syncs, writes: $0.writes) }

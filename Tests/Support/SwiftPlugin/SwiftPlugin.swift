@@ -3,7 +3,7 @@ import KVBackendExport
 import KVProtocols
 import KVSQLiteBackend
 
-/// An engine in Swift as a shared library, which the tests load like any other plugin: here the one for SQLite.
+/// A Swift backend, here SQLite, as a shared library that the tests load like any other plugin.
 @_cdecl("kv_backend_plugin")
 public func plugin(_ hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
     ExportedBackend.table(

@@ -1,7 +1,7 @@
 import KVTestSupport
 import Testing
 
-/// Requests that make no sense, sent to a node and through the controller: a clear answer each, and nothing is lost.
+/// Invalid requests, sent to a node and through the controller. Each gets a clear response, and no data is lost.
 @Suite struct BadRequestTests {
     private struct Case {
         var method = "GET"
@@ -9,9 +9,9 @@ import Testing
         var headers: [String: String] = [:]
         var body: String?
         var status: Int
-        /// What the code starts with.
+        /// The prefix of the expected error code.
         var code: String
-        /// What the explanation must contain.
+        /// Text that the explanation must contain.
         var says = ""
     }
 
@@ -126,7 +126,7 @@ import Testing
     @Test func `keys that look like paths are keys, and stay in the data folder`() async throws {
         try await Cluster.with { cluster in
             let longest = String(repeating: "k", count: 480)
-            // What stands in the request, and the key that it means.
+            // The text in the request, and the key that it denotes.
             let keys = [
                 ("..", ".."), (".", "."), ("../../escape", "../../escape"), ("%2e%2e%2Fescape", "../escape"),
                 ("a%2Fb", "a/b"), ("a//b", "a//b"), ("%2Fetc%2Fpasswd", "/etc/passwd"), ("%2525", "%25"),

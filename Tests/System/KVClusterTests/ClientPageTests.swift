@@ -3,7 +3,7 @@ import KVTestSupport
 import KVClient
 import Testing
 
-/// Sources/Clients/Swift/README.md is true: its examples are what is compiled here, and they run.
+/// Checks that the examples in Sources/Clients/Swift/README.md match the code compiled here, and that they run.
 @Suite struct ClientPageTests {
     @Test func `the examples run, and are those of the page`() async throws {
         try await Cluster.with { cluster in
@@ -31,7 +31,7 @@ import Testing
         }
         #expect(examples.count == 8)
         for example in examples {
-            // Where the servers are is different here.
+            // The servers' addresses differ here.
             let lines = Self.withoutIndentation(example).drop { $0.contains("StoreClient(") }
             #expect(code.firstRange(of: Array(lines)) != nil, "\(example)")
         }

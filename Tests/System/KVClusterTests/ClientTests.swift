@@ -3,20 +3,21 @@ import KVTestSupport
 import Synchronization
 import Testing
 
-/// The client library on a cluster whose nodes are killed one after the other: nothing is lost, doubled or untold.
+/// The client library on a cluster whose nodes are killed one at a time. No write is lost, duplicated or unreported.
 @Suite struct ClientTests {
-    /// What writers did, and were told.
+    /// The writers' operations and their outcomes.
     private struct Log {
         var added = 0
         /// Increments that may have happened.
         var unknown = 0
-        /// Words that were appended, perhaps, or certainly not.
+        /// Words that were certainly appended, possibly appended, or certainly not appended.
         var words: [String] = []
         var perhaps: Set<String> = []
         var refused: Set<String> = []
-        /// Versions of acknowledged writes, with how many resets the watch had told before they began.
+        /// The versions of acknowledged writes, each with the number of resets that the watch had reported before the
+        /// write began.
         var written: [(version: String, resets: Int)] = []
-        /// What the watch told since its last reset.
+        /// The changes that the watch has reported since its last reset.
         var told: Set<String> = []
         var resets = 0
 
@@ -48,7 +49,7 @@ import Testing
                         try cluster.start(node)
                         try await cluster.healthy()
                     }
-                    // What is written from now on is told after the last reset.
+                    // Writes from now on are reported after the last reset.
                     try await Self.work(log)
                 }
                 try await eventually("all changes are told") { log.withLock { $0.untold.isEmpty } }
@@ -93,7 +94,7 @@ import Testing
         }
     }
 
-    /// Increments, and reads: never less than was acknowledged before.
+    /// Increments and reads. A read must never return less than was acknowledged before it.
     private static func count(_ client: StoreClient, _ log: Shared) async throws {
         while !Task.isCancelled {
             do throws(StoreError) {
@@ -112,7 +113,7 @@ import Testing
         }
     }
 
-    /// Appends words to one text, each if nobody else has changed it meanwhile.
+    /// Appends words to one value, each on condition that no other client has changed the value since it was read.
     private static func append(
         _ client: StoreClient, _ key: String, _ writer: String, _ log: Shared
     ) async throws {

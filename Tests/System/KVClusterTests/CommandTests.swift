@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    /// Every operation of the load generator is understood, and answered with what it checks.
+    /// The cluster understands every operation of the load generator, and its responses pass the generator's checks.
     private func load(_ cluster: Cluster) async throws {
         let servers = cluster.servers().map { "127.0.0.1:\($0.port)" }
         for mix in ["a", "d", "e", "f"] {
@@ -108,7 +108,7 @@ import Testing
         let tooLong = try await cluster.command("put", String(repeating: "k", count: 481), "x")
         #expect(tooLong.status == 1 && tooLong.errors.contains("481"), "\(tooLong.errors)")
 
-        // Takes the request and never answers.
+        // Accepts the request and never responds.
         let port = Ports.free()
         let silent = try #require(Listener(port))
         defer { silent.close() }

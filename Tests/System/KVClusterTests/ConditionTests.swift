@@ -157,7 +157,7 @@ import Testing
         }
     }
 
-    /// All entries of a listing; checks that no page is longer than allowed and none but the last is empty.
+    /// All entries of a listing. Checks that no page is longer than allowed, and that only the last may be empty.
     private func pages(_ server: HTTP, _ query: String, limit: Int) async throws -> [JSON] {
         var entries: [JSON] = []
         var cursor: String?

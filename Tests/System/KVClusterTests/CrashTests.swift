@@ -1,7 +1,7 @@
 import KVTestSupport
 import Testing
 
-/// Everything is killed at once while clients write.
+/// All processes are killed simultaneously while clients write.
 @Suite struct CrashTests {
     static let clusters: [[String]] = [
         ["file", "file", "file", "file"], ["sqlite", "sqlite", "sqlite", "sqlite"], ["lmdb", "lmdb", "lmdb", "lmdb"],
@@ -47,7 +47,7 @@ import Testing
                 try await eventually("400 writes are acknowledged", within: .seconds(90)) { log.count >= goal }
                 await cluster.destroyAll()
             }
-            // The first to end is the crash, or the time's end.
+            // The first task to finish is either the crash or the timeout.
             try await group.next()
             group.cancelAll()
         }

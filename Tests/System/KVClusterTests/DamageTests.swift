@@ -2,11 +2,11 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Data folders that come to harm while their node does not run.
+/// Data directories that are corrupted while their node is stopped.
 @Suite struct DamageTests {
     private func damage(_ backend: String, of node: String, in cluster: Cluster) throws {
         let folder = "\(cluster.folder)/data/\(node)"
-        // Without these files nothing can be trusted. A node has states of its own partitions only.
+        // Without these files nothing can be trusted. A node has state only for its own partitions.
         let path =
             switch backend {
             case "sqlite": "\(folder)/kv.sqlite3"
@@ -18,7 +18,7 @@ import Testing
                             .first { $0.hasPrefix("partition.") && $0.hasSuffix(".state") })
             }
         var bytes = try Data(contentsOf: URL(fileURLWithPath: path))
-        // In a database: all but its first pages.
+        // In a database, this overwrites all but its first pages.
         for index in min(3 * 4_096, bytes.count / 2)..<bytes.count { bytes[index] = 0xA5 }
         try bytes.write(to: URL(fileURLWithPath: path))
     }

@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Disks that are full or read-only. Needs mounts, so root on Linux.
+/// Disks that are full or read-only. Needs mounts, and therefore root on Linux.
 @Suite(.enabled("mounting a file system is not allowed here") { try await Mount.isPossible() })
 struct DiskTests {
     @Test func `a read-only data folder is refused with the reason`() async throws {
@@ -87,7 +87,7 @@ struct DiskTests {
                 try FileManager.default.createDirectory(atPath: filler, withIntermediateDirectories: false)
                 if lack == "room" { try fill("\(filler)/bytes") } else { try takeInodes(filler) }
 
-                // Twice: the second start must not need what the first one used up.
+                // Starts twice, because the second start must not need space that the first one used up.
                 for _ in 1...2 {
                     try cluster.start("worker1")
                     try await eventually("the node reads") {
@@ -170,7 +170,8 @@ struct DiskTests {
         }
     }
 
-    /// All nodes on one disk, or all but one, which gets nearly full: what grows is refused early, deletes still work.
+    /// All nodes, or all but one, share a disk that gets nearly full. Writes that need space are rejected early, and
+    /// deletes still work.
     @Test(arguments: [0, 1])
     func `a nearly full disk refuses what grows, takes deletes, and recovers`(_ nodesWithRoom: Int) async throws {
         var settings = ClusterSettings.all("lmdb")
@@ -188,7 +189,7 @@ struct DiskTests {
                 for key in ["one", "two", "three"] { #expect(await log.put(key, "before", to: server) == 200) }
                 let filler = "\(disk)/filler"
                 try fill(filler)
-                // 40 MiB are left: room for everything that the nodes do by themselves.
+                // 40 MiB are left, which is enough for all the nodes' background work.
                 let length = try FileManager.default.attributesOfItem(atPath: filler)[.size] as? Int
                 let file = try FileHandle(forWritingTo: URL(filePath: filler))
                 try file.truncate(atOffset: UInt64(try #require(length) - (40 << 20)))
@@ -203,7 +204,7 @@ struct DiskTests {
                 try await log.verify(at: [server])
                 #expect(try await server("DELETE", "/kv/two").status == 204)
                 #expect(try await server.get("/kv/two").status == 404)
-                // Each node looks at its own disk once a second.
+                // Each node checks its own disk once a second.
                 try await eventually("the node names the setting") {
                     try await server.get("/health").json["reasons"].strings.joined().contains("disk_reserve_bytes")
                 }
@@ -216,7 +217,8 @@ struct DiskTests {
         }
     }
 
-    /// Writes of 20 KB through all nodes. Each is done, or refused with what became of it. Returns how many were done.
+    /// Writes 20 KB values through all nodes. Each write either succeeds, or fails with an explicit outcome. Returns
+    /// the number of successes.
     @discardableResult
     private func write(_ count: Int, _ word: String, _ cluster: Cluster, _ log: WriteLog) async throws -> Int {
         let servers = cluster.servers()
@@ -238,14 +240,14 @@ struct DiskTests {
         return log.count - before
     }
 
-    /// Takes all the files that can still be made.
+    /// Uses up all remaining inodes.
     private func takeInodes(_ folder: String) throws {
         var count = 0
         while FileManager.default.createFile(atPath: "\(folder)/\(count)", contents: nil) { count += 1 }
         try #require(count > 0)
     }
 
-    /// Takes all the room that is left.
+    /// Uses up all remaining space.
     private func fill(_ path: String) throws {
         try #require(FileManager.default.createFile(atPath: path, contents: nil))
         let file = try FileHandle(forWritingTo: URL(filePath: path))

@@ -3,9 +3,9 @@ import KVDocuments
 import KVTestSupport
 import Testing
 
-/// Every JSON answer has a type, which has all its members.
+/// Every JSON response has a type that declares all its fields.
 @Suite struct DocumentTests {
-    /// Decodes an answer, and compares it with what is encoded again.
+    /// Decodes a response, and compares it with the result of encoding it again.
     private func compare<Document: Codable>(_ server: HTTP, _ target: String, _ type: Document.Type) async throws {
         try compare(try await server.get(target), target, type)
     }

@@ -4,7 +4,7 @@ import Testing
 
 private let prlimit = "/usr/bin/prlimit"
 
-/// Limits of the operating system for one process that are reached, and raised while it runs.
+/// The operating system's per-process limits are reached, and then raised while the process runs.
 @Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: prlimit))) struct LimitTests {
     @Test(arguments: ["file", "sqlite", "lmdb"])
     func `files that may grow no longer are no failure`(_ backend: String) async throws {
@@ -30,7 +30,7 @@ private let prlimit = "/usr/bin/prlimit"
         }
     }
 
-    /// The soft limit, so that it can be raised again.
+    /// Sets only the soft limit, so that it can be raised again.
     private func limit(_ node: String, of cluster: Cluster, to bytes: String) async throws {
         let process = try #require(cluster.process(node))
         let tool = try TestProcess(

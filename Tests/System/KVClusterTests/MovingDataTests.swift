@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Data that changes its engine, its folder, or its cluster.
+/// Moves data to another backend, directory or cluster.
 @Suite struct MovingDataTests {
     private func fill(_ cluster: Cluster, _ log: WriteLog, count: Int = 96) async throws {
         let servers = cluster.servers()
@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    /// Nobody may throw away what the others don't have.
+    /// A node must not discard data that the other replicas do not have.
     @Test func `a backend exchanged while the other replicas are not complete waits`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
@@ -122,8 +122,8 @@ import Testing
             #expect(converted.status == 0, "\(converted.errors)")
             let again = try await cluster.failing("node", "--config", cluster.configuration, "--name", "worker3")
             #expect(again.status == 1 && again.errors.contains("data/worker3-sqlite"), "\(again.errors)")
-            // Another type is refused as well, and at once: without a controller, a node that may exchange its backend
-            // would wait for the others.
+            // Another type is rejected too, and immediately. Without a controller, a node that may replace its backend
+            // would wait for its peers.
             #expect(await cluster.stop("controller") == 0)
             try cluster.setBackend(of: "worker3", type: "lmdb", path: "data/worker3")
             let other = try await cluster.failing("node", "--config", cluster.configuration, "--name", "worker3")
@@ -162,7 +162,7 @@ import Testing
             let keys = try await cluster.command("snapshot", "inspect", "--keys", path + ".folder")
             #expect(keys.output.contains("key-"), "\(keys.errors)")
 
-            // What one node holds can be had when it is the only one left.
+            // A node's data can still be saved when it is the only node left.
             for node in ["worker2", "worker3"] { await cluster.kill(node) }
             let last = try await cluster.command("snapshot", "save", "--node", "worker4", path + ".node")
             #expect(last.status == 0 && last.errors.contains(" records, "), "\(last.errors)")

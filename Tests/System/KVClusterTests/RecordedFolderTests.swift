@@ -2,12 +2,12 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Checks that data folders of released programs, one for each engine and the controller's, continue from where they
-/// were stopped or killed: see `Tests/Releases/README.md`.
+/// Checks that the data directories of released versions, one for each backend and one for the controller, resume from
+/// where they were stopped or killed. See `Tests/Releases/README.md`.
 @Suite struct RecordedFolderTests {
     private static let servers = ["controller", "worker1", "worker2", "worker3"]
 
-    /// What keys hold, by their paths; `null`: they were deleted.
+    /// The expected values of keys, by their paths; `null` for deleted keys.
     private func expected(_ recording: Recording, _ name: String) throws -> [String: String?] {
         let data = try Data(contentsOf: URL(filePath: recording.path(name + ".json")))
         let values = try JSONDecoder().decode([String: String?].self, from: data)
@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    /// The first line of the folders' markers, which an older program must understand.
+    /// The first line of each directory's marker, which an older release must understand.
     private func formats(_ cluster: Cluster) throws -> [Substring?] {
         try Self.servers.map { name in
             try String(contentsOfFile: "\(cluster.folder)/data/\(name)/.kv/backend", encoding: .utf8)
@@ -49,7 +49,7 @@ import Testing
                 log: "\(cluster.folder)/tar")
             try #require(unpacked.status == 0, "\(unpacked.errors)")
             let before = try formats(cluster)
-            // The controller's state says itself of which level it is.
+            // The controller's state records its own level.
             let format = "kv-data-folder \(recording.level == 5 ? 1 : recording.level)"[...]
             #expect(before == ["kv-data-folder 1", format, format, format])
 

@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Lost and restored data folders of a running cluster, and the commands that go on from there.
+/// Lost and restored data directories in a running cluster, and the commands that recover from that.
 @Suite struct RecoveryTests {
     @Test func `a controller without its folder stops nobody, and learns the cluster from its nodes`() async throws {
         try await Cluster.with { cluster in
@@ -48,7 +48,7 @@ import Testing
             for index in 0..<40 {
                 #expect(try await cluster.node("worker1").put("key-\(index)", "morning").status == 200)
             }
-            // The controller's copy comes last: it knows how far the nodes were.
+            // The controller's copy is taken last, so it knows the nodes' positions.
             for name in names { #expect(await cluster.stop(name) == 0) }
             for name in cluster.nodes {
                 try FileManager.default.removeItem(atPath: "\(data)/\(name)")
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    /// One member of several is restored: it begins anew, and the copy's content is kept.
+    /// One of several members is restored. It starts from scratch, and the backup's content is kept.
     @Test func `a node that was put back alone gets everything from the others`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    /// Copies extended attributes, too, in which the file engine keeps versions.
+    /// Also copies extended attributes, in which the file backend stores versions.
     private func copy(_ source: String, to target: String) async throws {
         let result = try await run("/bin/cp", ["-a", source, target], log: "\(target).log")
         #expect(result.status == 0, "\(result.errors)")

@@ -44,7 +44,7 @@ import Testing
         #expect(unnamed.status == 1 && unnamed.errors.contains("KV_TOKEN"), "\(unnamed.errors)")
         let unbelieving = try await client(cluster, admin, ["get", "jobs/1"], authority: false)
         #expect(unbelieving.status == 1 && unbelieving.errors.contains("KV_CA"), "\(unbelieving.errors)")
-        // A client that does not encrypt gets nothing that it could read.
+        // A client that does not use TLS gets no data.
         for server in cluster.servers() + [cluster.controller] {
             let plain = try await server.get("/livez")
             #expect(plain.status == 400 && plain.json["code"].string == "encryption_required", "\(plain.text)")
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    /// Tokens are in the files that are made for them, and nowhere else: no log, no record.
+    /// Tokens appear only in the files meant for them, and not in any log or record.
     private func tellsNoSecret(_ cluster: Cluster) throws {
         let secret = Data(try secret(cluster).split(separator: ".")[1].utf8)
         let files = try #require(FileManager.default.enumerator(atPath: cluster.folder))

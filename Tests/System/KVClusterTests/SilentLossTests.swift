@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// A record or metadata vanishes from the backend of a stopped node, which then finds no error in what is left.
+/// A record or metadata vanishes from the backend of a stopped node, which then finds no error in the remaining data.
 @Suite struct SilentLossTests {
     private func settings(nodes: Int) -> ClusterSettings {
         var settings = ClusterSettings.withoutMoves

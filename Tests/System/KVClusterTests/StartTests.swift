@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Servers that can't, or must not, start: each says why and what to do, and touches nothing.
+/// Servers that cannot, or must not, start. Each reports the cause and the fix, and changes nothing.
 @Suite struct StartTests {
     @Test func `a wrong configuration is refused as a whole, every problem with its place`() async throws {
         try await Cluster.with(starting: false) { cluster in
@@ -55,7 +55,7 @@ import Testing
                 #expect(result.errors.contains("127.0.0.1:\(port)"), "\(result.errors)")
                 #expect(result.errors.contains("in use"), "\(result.errors)")
             }
-            // What was refused left nothing behind that keeps the right start from working.
+            // The rejected starts left nothing behind that prevents a valid start.
             try await cluster.start()
         }
     }
@@ -92,7 +92,8 @@ import Testing
         }
     }
 
-    /// A backend that can't be what is configured leaves the data of the one before where it is; see `MovingDataTests`.
+    /// A start that cannot use the configured backend leaves the previous backend's data in place. See
+    /// `MovingDataTests`.
     private func otherBackend(_ cluster: Cluster) async throws {
         let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
         let path = "\(cluster.folder)/other.json"
@@ -106,7 +107,7 @@ import Testing
             if index == 1 {
                 for node in ["worker1", "worker2"] { #expect(await cluster.stop(node) == 0) }
             }
-            // The first time the node runs, and moves records into its folder as it should.
+            // The first time, the node runs, and legitimately moves records into its directory.
             let watched = { (name: String) in index > 0 || name == ".backend-type" }
             let before = try FileManager.default.contentsOfDirectory(atPath: data).filter(watched).sorted()
             #expect(before.contains(".backend-type"))
@@ -130,7 +131,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/documents") == ["letter"])
     }
 
-    /// worker1 and worker2 on each other's folders.
+    /// Starts worker1 and worker2 on each other's directories.
     private func otherNode(_ cluster: Cluster) async throws {
         let flag = try await cluster.failing(
             "node", "--name", "worker2", "--config", cluster.configuration, "--data", "data/worker1")
@@ -153,7 +154,8 @@ import Testing
         for (from, to) in moves { try FileManager.default.moveItem(atPath: "\(data)/\(from)", toPath: "\(data)/\(to)") }
     }
 
-    /// All but worker1 lose their data, the controller, too: what worker1 has may be all that is left.
+    /// All nodes but worker1 lose their data, and so does the controller. The data of worker1 may then be all that is
+    /// left.
     private func otherCluster(_ cluster: Cluster) async throws {
         let data = "\(cluster.folder)/data"
         for name in cluster.nodes + ["controller"] { #expect(await cluster.stop(name) == 0) }

@@ -4,10 +4,10 @@ import KVTestSupport
 import Synchronization
 import Testing
 
-/// Servers that are told to stop.
+/// Graceful shutdown of servers.
 @Suite struct StoppingTests {
-    /// The results of clients' requests. A request has failed when it ended in 504, when its answer was cut off, or
-    /// when three addresses refused it one after the other.
+    /// The results of clients' requests. A request has failed if it ended in 504, if its response was truncated, or if
+    /// three addresses in a row rejected it.
     private final class Tally: Sendable {
         private let state = Mutex<(done: Int, failures: [String])>((0, []))
 
@@ -39,7 +39,7 @@ import Testing
                         try await eventually("clients go on") { tally.done >= before + 200 }
                     }
                 }
-                // The first to end is who replaces the nodes.
+                // The first task to finish is the one that replaces the nodes.
                 try await group.next()
                 group.cancelAll()
             }
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    /// Writes and reads until cancelled, beginning at another address each time.
+    /// Writes and reads until cancelled, starting at a different address each time.
     private func work(_ client: Int, _ addresses: [HTTP], _ log: WriteLog, _ tally: Tally) async {
         var turn = client
         while !Task.isCancelled {
@@ -78,7 +78,8 @@ import Testing
                 default: return "\(isRead ? "GET" : "PUT") \(server.port): \(answer.status) \(answer.text)"
                 }
             } catch {
-                // A client that can't connect has sent nothing, but a truncated answer leaves a writer in doubt.
+                // A client that cannot connect has sent nothing, but a truncated response leaves a write's outcome
+                // unknown.
                 guard "\(error)".contains(String(cString: strerror(ECONNREFUSED))) else {
                     return "\(isRead ? "GET" : "PUT") \(server.port): \(error)"
                 }
@@ -95,7 +96,7 @@ import Testing
             let client = try #require(UnfinishedRequest(port: cluster.addresses.listen[0]))
             defer { client.close() }
             let node = try #require(cluster.process("worker1"))
-            // The first signals belong together, as those of a supervisor and its group do.
+            // The first signals count as one request, like those that a supervisor sends to a process and to its group.
             try await eventually("the process ends") {
                 node.signal(SIGTERM)
                 return !node.isRunning
@@ -107,7 +108,7 @@ import Testing
     }
 }
 
-/// A client whose request does not come to its end: a server that stops cleanly waits for it.
+/// A client whose request never completes. A server that shuts down gracefully waits for it.
 private struct UnfinishedRequest {
     private let socket: Int32
 

@@ -106,7 +106,7 @@ import Testing
         #expect(!up.errors.contains("did not stop cleanly"), "\(up.errors)")
     }
 
-    /// The process that has this data folder open, by what it wrote into its lock.
+    /// The process that has this data directory open, according to its lock file.
     private func running(_ cluster: Cluster, _ name: String) -> pid_t? {
         let lock = "\(cluster.folder)/data/\(name)/.kv/lock"
         guard let data = FileManager.default.contents(atPath: lock) else { return nil }

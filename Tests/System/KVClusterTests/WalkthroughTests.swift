@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// What the README shows, typed at real processes.
+/// Runs the README's commands against real processes.
 @Suite struct WalkthroughTests {
     @Test func `the walkthrough works as typed`() async throws {
         try await Cluster.with { cluster in
@@ -38,8 +38,8 @@ import Testing
         }
     }
 
-    /// Every key is written and read through the nodes that are left; the time until the last of them works is what a
-    /// user would see. The tests' bound has room for a busy machine; the measured time is printed.
+    /// Every key is written and read through the remaining nodes. The time until the last key works is the delay that a
+    /// user would see. The test's bound allows for a busy machine, and the measured time is printed.
     @Test func `a killed node is survived, replaced and catches up`() async throws {
         try await Cluster.with { cluster in
             let log = WriteLog()
@@ -88,7 +88,8 @@ import Testing
             }
             try await log.verify(at: [cluster.node(victim)])
             for key in keys {
-                // It may be about to become a member, or no longer be one; it must never show the value it knew before.
+                // The node may be about to become a member, or may no longer be one. It must never return the value
+                // that it had before.
                 try await eventually("\(victim) holds \(key), or is no member of its partition") {
                     let own = try await cluster.node(victim).get("/kv/\(key)?consistency=local")
                     #expect(own.json["value"].string != "before", "\(key) is stale on \(victim): \(own.text)")
@@ -113,7 +114,8 @@ import Testing
                 let answer = try await left[attempt % left.count].put("mykey", value, query: "?timeout=1000")
                 let outcome = answer.json["outcome"].string
                 #expect(answer.headers["content-type"] == "application/problem+json")
-                // A write that the leader had begun before it noticed is unknown; all others are refused.
+                // A write that the leader began before it noticed has an unknown outcome. All later writes are
+                // rejected.
                 #expect(
                     (answer.status == 503 && outcome == "not_applied")
                         || (answer.status == 504 && outcome == "unknown"), "\(answer.text)")

@@ -1,7 +1,7 @@
 import KVTestSupport
 import Testing
 
-/// `kv watch`, through the controller, whatever happens to the nodes.
+/// `kv watch` through the controller, while nodes fail.
 @Suite struct WatchTests {
     @Test func `a watch misses nothing without a word while one node after the other is killed`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
@@ -26,11 +26,12 @@ import Testing
             try await eventually("all is told") {
                 keys.allSatisfy { Self.told(watch.output)[$0]?.last == "deleted" }
             }
-            // On a busy machine two other nodes may lead before the watch is connected again. Writes of the first one
-            // may then be missing, and are reported as lost; WatchingTests has the cases in which none may be.
+            // On a busy machine, two other nodes may become leader before the watch has reconnected. The first one's
+            // writes may then be missing, and are reported as lost. `WatchingTests` has the cases in which none may be
+            // missing.
             let isLossTold = watch.errors.contains("some change events were lost")
             for (key, values) in Self.told(watch.output) {
-                // A write whose answer was lost was made again; a connection that broke may have told one again.
+                // A write whose response was lost was repeated, and a reconnect may have delivered an event twice.
                 let rounds = victims.indices.map { "\($0)" } + ["deleted"]
                 let heard = Self.withoutRepeated(values)
                 let expected = isLossTold ? rounds.filter(heard.contains) : rounds
@@ -49,7 +50,7 @@ import Testing
         return told
     }
 
-    /// What is told again comes from the last second: a part of the list, in order.
+    /// Repeated events come from the last second, so they are a part of the list, in order.
     private static func withoutRepeated(_ values: [String]) -> [String] {
         var seen: [String] = []
         for value in values where !seen.contains(value) { seen.append(value) }

@@ -91,7 +91,7 @@ import Testing
     func html() throws {
         let report = try BenchReportTests.report()
         let html = report.html
-        // All but the doctype and the one tag that HTML leaves open is XML.
+        // Apart from the doctype and the one tag that HTML leaves open, the report is XML.
         let xml = html.replacingOccurrences(of: "<!doctype html>", with: "")
             .replacing(#/<meta [^>]*>/#, with: "")
         let parser = XMLParser(data: Data(xml.utf8))
@@ -101,7 +101,7 @@ import Testing
         for size in [16, 1024] {
             for mix in BenchMix.allCases { #expect(html.contains("<h3>\(mix.rawValue), values of \(size) bytes</h3>")) }
         }
-        // Per size and mix two plots and a table with a row for each contender and number of writers.
+        // For each size and mix: two plots, and a table with a row for each contender and number of writers.
         #expect(html.components(separatedBy: "<svg").count - 1 == 2 * 6 * 2)
         #expect(html.components(separatedBy: "<td>engine</td>").count - 1 == report.cells.count)
     }

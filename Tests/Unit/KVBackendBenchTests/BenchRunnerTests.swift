@@ -144,7 +144,7 @@ import Testing
             BackendContext(path: path, partitions: BenchKeys.partitions))
     }
 
-    /// What a comparison of one load ends with.
+    /// The error with which a comparison of one load fails.
     private func failure(_ contenders: [BenchContender], _ folder: TestFolder) throws -> StorageError? {
         var plan = BenchRunnerTests.tinyPlan
         (plan.mixes, plan.sizes, plan.writers, plan.rounds) = ([.load], [10], [1], 1)

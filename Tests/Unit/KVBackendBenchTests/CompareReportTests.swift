@@ -8,7 +8,7 @@ import Testing
 @Suite struct CompareReportTests {
     private static let odd = "<b>&\"a-plugin-with-a-long-name"
 
-    /// The figures are chosen, not measured. Many have the widest form of their column.
+    /// The values are chosen, not measured. Many have the widest form of their column.
     private func report(plugin durability: CompareDurability = .passed, rows kept: Range<Int> = 0..<3) throws
         -> CompareReport
     {

@@ -3,7 +3,7 @@ import KVConformance
 import KVProtocols
 import Testing
 
-/// Whether the suite notices engines that break their word where no ordinary test looks.
+/// Checks that the suite detects backends that violate the contract in ways that ordinary tests miss.
 @Suite struct BrokenEngineTests {
     private func suite(_ fault: BrokenEngine.Fault) throws -> ConformanceSuite {
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
@@ -14,7 +14,7 @@ import Testing
         try #require(ConformanceSuite.cases.first { $0.name.hasPrefix(start) })
     }
 
-    /// The case that is there for each fault.
+    /// The case that should detect each fault.
     private static let cases: [(BrokenEngine.Fault, String)] = [
         (.acknowledgesBeforeSync, "after a power cut"), (.renamesWithoutFolderSync, "after a power cut"),
         (.opensWithoutSync, "what a killed process left"), (.neverSyncs, "after a power cut"),

@@ -6,7 +6,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
-/// Keeps its content in memory under the name in its one file, and checks what the adapter promises it.
+/// Keeps its content in memory, under the name in its one file, and checks the adapter's guarantees.
 private struct CheckingStore: ByteStore {
     final class Content: Sendable {
         let entries = Mutex<[(key: [UInt8], value: [UInt8])]>([])

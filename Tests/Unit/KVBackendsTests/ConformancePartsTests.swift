@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVConformance
 
-/// Parts of the conformance suite that no engine reaches for certain.
+/// Parts of the conformance suite that no backend is certain to reach.
 @Suite struct ConformancePartsTests {
     private func point(_ number: Int, _ what: String) -> FaultPoint {
         FaultPoint(number: number, phase: .begin(1), what: what)
@@ -104,7 +104,7 @@ import Testing
         }
     }
 
-    /// Lets one listing of a folder fail.
+    /// Makes one directory listing fail.
     private final class ListingObserver: TraceObserver {
         private let recorder: DiskRecorder
         private let target: Int?
@@ -125,7 +125,7 @@ import Testing
     }
     #endif
 
-    /// Calls of this process on a folder, as a tracer would show them; other threads are made up.
+    /// This process's calls on a directory, as a tracer would show them. Other threads are simulated.
     private struct Calls {
         let scratch: ScratchFolder
         let descriptor: Int32
@@ -153,7 +153,7 @@ import Testing
         #expect(observer.willEnter(calls.call(.fsync)) == .none)
         observer.didLeave(calls.call(.fsync), result: 0)
         #expect(observer.events == [0: 0])
-        // What another thread has done, or only reads, is no gap.
+        // Another thread's completed calls, and its reads, do not leave a gap in the record.
         _ = observer.willEnter(calls.call(.rename, by: 1))
         observer.didLeave(calls.call(.rename, by: 1), result: -2)
         _ = observer.willEnter(calls.call(.pread, by: 1))

@@ -31,7 +31,7 @@ import Testing
         } else if case .skipped(let why) = outcome, why.contains("ptrace") {
             withKnownIssue("a container may forbid tracing", isIntermittent: true) { Issue.record("\(why)") }
         } else if case .skipped(let why) = outcome, engine.library != nil, why.contains("makes no call") {
-            // One that never removes a file, say, can't be kept from it.
+            // For example, a backend that never removes a file cannot have that call fail.
         } else {
             #expect(outcome == .passed)
         }

@@ -7,14 +7,15 @@ import Testing
 
 @testable import KVStorage
 
-/// A node's folder carried over from one engine to another: everything is there, and the old one is closed for good.
+/// Converts a node's directory from one backend to another. All data is copied, and the old directory is permanently
+/// closed.
 @Suite struct ConversionTests {
     private static let partitions = ConformanceSuite.partitions
     private static let pairs = Engine.durable.flatMap { from in
         Engine.durable.filter { $0.factory.type != from.factory.type }.map { (from, $0) }
     }
 
-    /// An engine that fails after a number of batches, as if the process had ended there.
+    /// A backend that fails after a number of batches, as if the process had crashed there.
     private final class Interrupted: StorageBackend {
         let engine: any StorageBackend
         private let left: Mutex<Int>
@@ -142,14 +143,15 @@ import Testing
         var failures = 0
         while true {
             do {
-                // The end alone takes four: the last note, metadata, the checkpoint, the note's removal.
+                // The final steps alone take four batches: the last progress note, the metadata, the checkpoint, and
+                // the note's removal.
                 let summary = try convert(place(from, old), place(to, new, after: 5))
                 #expect(summary.wasResumed)
                 break
             } catch let error as StorageError where error.code == .io {
                 failures += 1
                 try #require(failures < 200, "it never comes to an end")
-                // Until the end the old folder belongs to the node.
+                // Until the conversion has finished, the old directory belongs to the node.
                 try DataFolder(path: old.path, backendType: from.factory.type).release()
                 #expect(code { _ = try DataFolder(path: new.path, backendType: to.factory.type) } == .foreign)
             }

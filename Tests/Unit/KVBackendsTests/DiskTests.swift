@@ -4,13 +4,13 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// A small file system, mounted on a folder. Only root may mount.
+/// A small file system, mounted on a directory. Only root may mount.
 private final class SmallDisk {
     let folder: TestFolder
     private let image = try? TestFolder()
 
-    /// Mounts a disk in memory; with `blocks`, their length in bytes, ext4 in a file. `nil` when this user or system
-    /// can't mount one.
+    /// Mounts a disk in memory, or ext4 in a file if `blocks` gives a block size in bytes. `nil` if this user or system
+    /// cannot mount one.
     init?(megabytes: Int, blocks: Int? = nil) throws {
         folder = try TestFolder()
         guard geteuid() == 0 else { return nil }
@@ -160,7 +160,8 @@ private final class SmallDisk {
         try openFull(disk, spareKilobytes: spareKilobytes, opens: spareKilobytes > 0)
     }
 
-    /// SQLite itself allocates only one block for each 4 KiB of the index; writing to the others would end the process.
+    /// SQLite itself allocates only one block for each 4 KiB of the index. Writing to the remaining blocks would crash
+    /// the process.
     @Test(
         "blocks of 1 KiB are no reason for sqlite to end on a full disk",
         .enabled(if: (try? SmallDisk(megabytes: 12, blocks: 1024)) != nil, "needs root, ext4 and loop devices"),
@@ -170,7 +171,7 @@ private final class SmallDisk {
         try openFull(disk, spareKilobytes: spareKilobytes, opens: spareKilobytes == 256)
     }
 
-    /// What a killed process leaves is opened with little room, and then with much.
+    /// Opens the files of a killed process with little free space, and then with plenty.
     private func openFull(_ disk: SmallDisk, spareKilobytes: Int, opens: Bool) throws {
         let engine = try #require(Engine.named("sqlite"))
         let first = try TestFolder()
@@ -247,7 +248,7 @@ private final class SmallDisk {
         try backend.close()
     }
 
-    // RocksDB chooses the modes of its files; those are in a folder for the owner only.
+    // RocksDB chooses the modes of its files, but they are in a directory that only the owner can access.
     @Test(
         "every file that a backend makes is for its owner only",
         arguments: Engine.durable.filter { $0.factory.type != "plugin:rocksdb" })

@@ -1,7 +1,7 @@
 import KVBackends
 import KVProtocols
 
-/// The memory backend with one fault, to see that the suite notices it.
+/// The memory backend with one fault, to check that the suite detects it.
 final class FaultyBackend: StorageBackend {
     enum Fault: CaseIterable {
         case keepsPurged, losesTombstones, ignoresWipe, scansUnordered, ignoresAfter, ignoresPrefix, neverLastPage

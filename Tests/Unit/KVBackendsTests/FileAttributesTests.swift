@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVFileBackend
 
-/// Copies that left the extended attributes behind, in which the versions are.
+/// Copies that omitted the extended attributes, which hold the versions.
 @Suite struct FileAttributesTests {
     private func open(_ path: String) throws(StorageError) -> FileBackend {
         try FileBackend(BackendContext(path: path, partitions: 8))
@@ -34,7 +34,7 @@ import Testing
         #expect { _ = try open(copy) } throws: {
             "\($0)".contains("cp -a") && "\($0)".contains("rsync -aX") && ($0 as? StorageError)?.code == .damaged
         }
-        // The refusal changes nothing: the right copy over it is whole.
+        // The rejection changed nothing, so a correct copy over the directory is complete.
         _ = try #require(output(of: "/bin/cp", ["-a", folder.path + "/.", copy]))
         let backend = try open(copy)
         for name in keys { #expect(try backend.value(Key(name)) == Array(name.utf8)) }

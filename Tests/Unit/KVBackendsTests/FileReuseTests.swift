@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVFileBackend
 
-/// The file of a record that was replaced holds another one later.
+/// The file of a replaced record is later reused for another record.
 @Suite struct FileReuseTests {
     private let folder: TestFolder
     private let backend: FileBackend
@@ -117,7 +117,7 @@ import Testing
         let value = try backend.reading { () throws(StorageError) -> [UInt8]? in
             reads += 1
             if reads == 1 {
-                // Replaced, and what it replaced is written over.
+                // The record is replaced, and its old file is then overwritten.
                 try backend.put(key, [1], 1)
                 try backend.put(key, [2], 2)
                 try backend.put(key, [3], 3)
@@ -127,7 +127,7 @@ import Testing
         }
         #expect(value == [3])
         #expect(reads == 2)
-        // Where nothing was used again an error is one.
+        // If no file was reused, an error is reported as usual.
         let damage = StorageError(.damaged, "one that stays")
         #expect(code { try backend.reading { () throws(StorageError) in throw damage } } == .damaged)
     }
@@ -145,7 +145,7 @@ import Testing
         #expect(reads > 1)
     }
 
-    /// Each value contains its key and version; a version that was seen never goes back.
+    /// Each value contains its key and version. The versions that a reader sees never decrease.
     @Test func `readers meet whole records of their key while files are used again`() throws {
         let keys = try (0..<8).map { try Key("key\($0)") }
         let backend = backend

@@ -4,12 +4,12 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// Checks that folders of released versions stay readable. `Fixtures/format-N` has one archive for each engine. A new
-/// format gets a folder of its own, made by
+/// Checks that the directories of released versions stay readable. `Fixtures/format-N` has one archive for each
+/// backend. A new format gets its own directory, which this command creates:
 ///
 ///     KV_WRITE_FIXTURES=Tests/Unit/KVBackendsTests/Fixtures/format-2 swift test --filter FixtureTests
 @Suite struct FixtureTests {
-    /// What every fixture holds. Never to be changed: archives don't change either.
+    /// The content of every fixture. It must never change, because the archives do not change.
     private static let records: [(key: String, record: Record)] = {
         func made(
             _ text: String, _ counter: UInt64, _ node: UInt32, _ sequence: UInt64, _ value: [UInt8]?,
@@ -41,7 +41,7 @@ import Testing
         (.partition(PartitionID(7)), "digest", [UInt8](repeating: 9, count: 3_000)),
     ]
 
-    /// The released engines; those of plugins have formats of their own.
+    /// The released backends. Plugins have their own formats.
     private static let engines = Engine.durable.filter { $0.library == nil }
 
     /// format-2: lmdb keeps its metadata in front of the records, and sqlite its records in a rowid table.
@@ -85,7 +85,7 @@ import Testing
         }
         #expect(try found.sorted() == FixtureTests.records.map { try Key($0.key) }.sorted())
         #expect(try backend.statistics().keys == UInt64(FixtureTests.records.count))
-        // The engine must also continue in the same folder.
+        // The backend must also be able to continue in the same directory.
         try backend.put(Key("mykey"), [5], 99)
         #expect(try backend.value(Key("mykey")) == [5])
         try backend.close()

@@ -56,7 +56,7 @@ import Testing
         }
         let statistics = try backend.statistics()
         #expect(statistics.keys == 10_000)
-        // A record takes 160 bytes with its place in the page. Half-filled pages would make it twice as much.
+        // A record takes 160 bytes, including its entry in the page. Half-filled pages would double that.
         #expect(statistics.bytesOnDisk < 10_000 * 160 * 5 / 4)
         try backend.close()
     }
@@ -90,7 +90,7 @@ import Testing
         }
         for number in UInt8(0)..<10 { try write(number) }
         let before = try pages()
-        // Nobody reads from here on.
+        // There are no readers from here on.
         for number in UInt8(10)..<200 { try write(number) }
         #expect(try pages() < 2 * before)
         #expect(try backend.value(keys[0]) == [UInt8](repeating: 199, count: 1_000))
@@ -132,7 +132,7 @@ import Testing
         try backend.apply(keys.map { .put($0.partition, $0, record($0, [UInt8](repeating: 1, count: 9000))) })
         try backend.close()
         let file = "\(folder.path)/data.mdb"
-        // Down to where not even the roots of the trees are left.
+        // Truncates the file until not even the roots of the trees are left.
         for length in [64 << 10, 8_823, 8_192] {
             #expect(truncate(file, length) == 0)
             #expect(code { _ = try open(folder) } == .damaged)

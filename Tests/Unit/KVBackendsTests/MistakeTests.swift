@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVConformance
 
-/// Whether the conformance suite tells authors what they have done wrong.
+/// Checks that the conformance suite explains their mistakes to backend authors.
 @Suite struct MistakeTests {
     /// Mistakes that the first failure of the suite must name.
     private static let basic: [(MistakenStore.Flaw, Mistake)] = [

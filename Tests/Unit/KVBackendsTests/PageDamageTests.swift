@@ -6,20 +6,20 @@ import Testing
 
 @testable import KVStorage
 
-/// Bits that flip in the files of engines with pages of their own: in keys, in the tree above them, in lists of free
-/// pages. No checksum of a record tells.
+/// Bit flips in the files of backends that have their own pages: in keys, in the tree above them, and in free lists. No
+/// record checksum detects these.
 @Suite struct PageDamageTests {
     private static let partitions = 4
     private static let flips = 80
 
-    /// What was written into a folder, and where that is known to be in doubt.
+    /// The content that was written to a directory, and the parts of it that are known to be in doubt.
     private struct Content {
         let keys: [Key]
         var records: [Key: Record] = [:]
-        /// Partitions that are compared with the other replicas before this one answers for them.
+        /// Partitions that are compared with the other replicas before this replica serves them.
         var doubtful: Set<PartitionID> = []
 
-        /// A third of all keys keeps what it has, so that the engine has old and new pages.
+        /// A third of the keys keep their values, so that the backend has both old and new pages.
         mutating func write(_ round: UInt64, into storage: NodeStorage) {
             for (index, key) in keys.enumerated() where records[key] == nil || UInt64(index) % 3 != round % 3 {
                 let new = record(
@@ -29,7 +29,7 @@ import Testing
             }
         }
 
-        /// The keys that have another record than the one written, or none, and nothing says so.
+        /// The keys whose record is missing or differs from the one written, without any error.
         mutating func silentlyWrong(in storage: NodeStorage) -> [Key] {
             doubtful.formUnion(storage.changedPartitions)
             return keys.filter { key in
@@ -38,13 +38,13 @@ import Testing
                 do {
                     return try storage.read(partition, key) != records[key]
                 } catch {
-                    // Another replica has to help out with this one.
+                    // Another replica has to supply this record.
                     return false
                 }
             }
         }
 
-        /// Forgets what can't be read: another replica would repair it.
+        /// Forgets the unreadable keys, which another replica would repair.
         mutating func forgetUnreadable(in storage: NodeStorage) {
             for key in keys {
                 do { _ = try storage.read(key.partition(of: partitions), key) } catch {
@@ -74,7 +74,7 @@ import Testing
         let file = try #require(folder.files.first { $0.hasSuffix("data.mdb") || $0.hasSuffix("kv.sqlite3") })
         let bytes = try Data(contentsOf: URL(fileURLWithPath: file))
         let used = bytes.indices.filter { bytes[$0] != 0 }
-        // Pages begin with what holds them together.
+        // Pages begin with their structural data.
         let heads = used.filter { $0 % 4_096 < 256 }
         var refused = 0
         for number in 0..<Self.flips {
@@ -91,8 +91,8 @@ import Testing
         #expect(refused > 0 && refused < Self.flips)
     }
 
-    /// Opens the folder, and goes on writing, as damage may spread.
-    /// - Returns: `false` when the folder is refused.
+    /// Opens the directory and continues writing, because corruption may spread.
+    /// - Returns: `false` if the directory is rejected.
     private func isNoticed(_ content: Content, _ engine: Engine, _ path: String, _ place: String) throws -> Bool {
         var content = content
         do {

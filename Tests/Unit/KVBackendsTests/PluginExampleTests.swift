@@ -5,7 +5,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// What the example engines promise beside the conformance suite.
+/// The guarantees of the example backends beyond the conformance suite.
 @Suite(.needsExamples) struct PluginExampleTests {
     private func engine(_ name: String) throws -> Engine {
         try #require(Engine.all.first { $0.factory.type == "plugin:\(name)" }, "see `PluginLibraryTests.examples`")
@@ -85,7 +85,7 @@ import Testing
         // The last eight bytes are the mark, which need not have reached the disk.
         let whole = after.count - 8
         for length in before.count...after.count {
-            // A file that ends early, and one of the full length of which only a part was written.
+            // Both a truncated file, and a full-length file of which only a part was written.
             for tail in [Data(), Data(count: after.count - length)] {
                 try write(after.prefix(length) + tail, folder)
                 let reopened = try engine.open(folder)
@@ -167,7 +167,7 @@ import Testing
             try backend.put(key, value + key.bytes)
             notes.append(try Data(contentsOf: URL(filePath: "\(folder.path)/rocksdb/acknowledged")))
         }
-        // The files as they are now are those that a killed process leaves.
+        // The files are now in the state that a killed process leaves.
         let copies = try (0..<4).map { _ in try TestFolder() }
         for copy in copies {
             try FileManager.default.copyItem(atPath: "\(folder.path)/rocksdb", toPath: "\(copy.path)/rocksdb")

@@ -10,13 +10,14 @@ extension Trait where Self == ConditionTrait {
     static var needsExamples: Self { .enabled(if: !TestRun.isShort, "`make test-all` runs it") }
 }
 
-/// The engines in `Sources/Backends/PluginExamples`, built as the guide says, and one more that a person wants to test.
+/// The backends in `Sources/Backends/PluginExamples`, built as the guide describes, and optionally one more that a
+/// developer wants to test.
 enum PluginExamples {
     static let root = Repository.root.path
 
     private static let names = ["memory", "tiny", "page", "rocksdb"]
 
-    /// What kept the examples from being built; `nil` when they are there.
+    /// Why the examples could not be built; `nil` if they were.
     static let failure: String? = {
         let targets = names.map { ".build/plugins/libkv_\($0).so" }
         let result = run("make", ["--silent", "--directory", root] + targets)
@@ -33,7 +34,7 @@ enum PluginExamples {
 
     static func path(_ name: String) -> String { "\(root)/.build/plugins/libkv_\(name).so" }
 
-    /// The registry's `plugin` with a library; called like the marker in its folders.
+    /// The registry's `plugin` backend, bound to a library and named after the marker in its directories.
     static func engine(_ library: String) -> Engine {
         @Sendable func context(_ context: BackendContext) -> BackendContext {
             var context = context
@@ -54,7 +55,7 @@ enum PluginExamples {
     }
 
     /// Compiles C into a shared library in `folder`.
-    /// - Throws: what the compiler says.
+    /// - Throws: the compiler's output.
     static func compile(_ source: String, in folder: String, name: String = "test", flags: [String] = []) throws
         -> String
     {
@@ -78,7 +79,7 @@ enum PluginExamples {
         var description: String
     }
 
-    /// Runs a program of the search path; what it prints goes into one text.
+    /// Runs a program from the search path, and returns its combined output.
     private static func run(_ program: String, _ arguments: [String]) -> (isSuccess: Bool, text: String) {
         let process = Process()
         let pipe = Pipe()

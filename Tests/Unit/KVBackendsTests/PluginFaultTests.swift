@@ -5,7 +5,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// What the host does about engines that fail or break the rules; the engine is `Tests/Support/Plugins/faulty.c`.
+/// How the host handles backends that fail or violate the contract. The backend is `Tests/Support/Plugins/faulty.c`.
 @Suite struct PluginFaultTests {
     private static let folder = Result { try TestFolder() }
     private static let library = Result {
@@ -26,7 +26,7 @@ import Testing
     private let keys = ["{t}a1", "{t}a2", "{t}b1"].map { Key(unchecked: Array($0.utf8)) }
     private var partition: PartitionID { keys[0].partition }
 
-    /// An engine with three records, of which `keys[0]` is read first.
+    /// A backend with three records, of which `keys[0]` is read first.
     private func filled(_ fault: String, code: Int64 = 0) throws -> any StorageBackend {
         let backend = try open(fault, code: code)
         try backend.apply(keys.map { .put($0.partition, $0, record($0, Array("value of \($0)".utf8))) })

@@ -5,9 +5,9 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// Which libraries are taken for engines, and what is said of the others.
+/// Which libraries are accepted as backends, and the errors for the rest.
 @Suite struct PluginLibraryTests {
-    /// An engine whose functions do nothing, to be changed in one place.
+    /// A backend whose functions do nothing, which each case changes in one place.
     private static let source = """
         #define _GNU_SOURCE
         #include <string.h>
@@ -125,7 +125,7 @@ import Testing
             ("-DABI=0", "it implements ABI version 0"),
             ("-DNO_TABLE", "it does not support ABI version 1"),
             ("-DSIZE=8", "its table has 8 bytes"),
-            // What version 1 of the interface has, however long the table of this program is.
+            // The size that version 1 of the ABI requires, regardless of the size of this binary's table.
             ("-DSIZE=95", "its table has 95 bytes, but ABI version 1 requires 96"),
             ("-DREAD=NULL", "its table lacks a required function"),
             ("-DDESTROY=NULL", "its table lacks a required function"),

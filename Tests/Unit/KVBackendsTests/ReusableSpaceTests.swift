@@ -3,7 +3,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// What deletes free inside an engine's files, which don't shrink.
+/// The space that deletes free inside a backend's files, which do not shrink.
 @Suite struct ReusableSpaceTests {
     private static let engines = Engine.builtIn.filter { ["lmdb", "sqlite"].contains($0.factory.type) }
 

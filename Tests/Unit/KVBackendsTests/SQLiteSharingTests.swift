@@ -45,7 +45,7 @@ import Testing
             """
         #expect(output(of: "/usr/bin/env", ["python3", "-c", look, "\(folder.path)/kv.sqlite3"]) != nil)
         try backend.put(Key("key"), [2])
-        // The copy is the state after a crash: nothing but the content of the folder remains.
+        // The copy is the state after a crash, when only the content of the directory remains.
         let copy = try TestFolder()
         for name in ["kv.sqlite3", "kv.sqlite3-wal"] {
             try FileManager.default.copyItem(atPath: "\(folder.path)/\(name)", toPath: "\(copy.path)/\(name)")
@@ -118,7 +118,7 @@ import Testing
         connection.close()
     }
 
-    /// The files as a killed process leaves them; the log may be on no disk.
+    /// The files as a killed process leaves them. The log may not have reached the disk.
     private func leftBehind() throws -> TestFolder {
         let folder = try TestFolder()
         let backend = try open(folder)

@@ -19,7 +19,7 @@ import Testing
         }
     }
 
-    /// How many calls the shortest script may have that shows a fault.
+    /// For each fault, the maximum number of calls in the shortest script that reveals it.
     private static let bounds: [(FaultyBackend.Fault, Int)] = [
         (.keepsPurged, 3), (.losesTombstones, 2), (.ignoresWipe, 3), (.scansUnordered, 3), (.ignoresAfter, 2),
         (.ignoresPrefix, 2), (.neverLastPage, 1), (.forgetsExpiry, 2), (.dropsEmptyValues, 2), (.losesMetadata, 2),

@@ -6,15 +6,15 @@ import Testing
 
 @testable import KVStorage
 
-/// The scrub over every engine.
+/// Runs the scrub on every backend.
 @Suite struct ScrubTests {
-    /// What a scrub reported.
+    /// The findings that a scrub reported.
     private final class Findings: Sendable {
         private let events = Mutex<[StorageEvent]>([])
 
         func append(_ event: StorageEvent) {
             switch event {
-            case .scrubbed, .inconsistent, .unverified: return  // nobody stores digests here
+            case .scrubbed, .inconsistent, .unverified: return  // no digests are stored here
             case .unreachable: return  // also reported for a concurrent purge, which the core rules out
             default: break
             }
@@ -22,7 +22,7 @@ import Testing
         }
 
         var isEmpty: Bool { events.withLock(\.isEmpty) }
-        /// The keys, or nothing when something else was reported.
+        /// The corrupt keys; `nil` if anything else was reported.
         var damaged: [Key]? {
             events.withLock { events in
                 let keys = events.compactMap { if case .damaged(_, let key, _) = $0 { key } else { nil } }

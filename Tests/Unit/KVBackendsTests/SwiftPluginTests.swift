@@ -4,9 +4,9 @@ import KVConformance
 import KVProtocols
 import Testing
 
-/// An engine in Swift that a program loads which knows nothing of it.
+/// A Swift backend, loaded by a binary that was built without it.
 @Suite(.needsExamples) struct SwiftPluginTests {
-    /// SwiftPM puts products beside each other.
+    /// SwiftPM puts products in the same directory.
     private static let library = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
         .deletingLastPathComponent().appending(path: "libkv_swift_plugin.so").path
 

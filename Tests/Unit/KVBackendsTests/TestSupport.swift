@@ -5,7 +5,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// A backend by name, so that a test's report says which one it was.
+/// A named backend, so that a test's report identifies it.
 struct Engine: Sendable, CustomTestStringConvertible {
     let factory: BackendFactory
     /// The shared library of a plugin.
@@ -14,9 +14,9 @@ struct Engine: Sendable, CustomTestStringConvertible {
     /// Every backend that was compiled in, except those that need a library.
     static let builtIn = BackendRegistry.standard.filter { !$0.loadsLibrary && $0.type != "rocksdb" }
         .map { Engine(factory: $0) }
-    /// The built-in engines and the plugins of this repository.
+    /// The built-in backends and the plugins of this repository.
     static let all = builtIn + PluginExamples.engines
-    /// The engines that keep data on a disk.
+    /// The backends that keep data on a disk.
     static let durable = all.filter(\.isDurable)
 
     static func named(_ type: String) -> Engine? { all.first { $0.factory.type == type } }
@@ -26,11 +26,11 @@ struct Engine: Sendable, CustomTestStringConvertible {
     /// Whether it keeps anything on a disk.
     var isDurable: Bool { !["memory", "plugin:memory"].contains(factory.type) }
 
-    /// Whether a damaged value affects only its own record. RocksDB has one checksum for a block of many records, and
+    /// Whether a corrupt value affects only its own record. RocksDB has one checksum for a block of many records, and
     /// returns none of them when it fails.
     var isolatesDamage: Bool { factory.type != "plugin:rocksdb" }
 
-    /// The suite for this engine, in which a worker finds it, too.
+    /// The suite for this backend, configured so that a worker can also find the backend.
     func suite(seed: UInt64 = 1, worker: ConformanceWorker? = nil) throws -> ConformanceSuite {
         let registered = library == nil ? factory : try BackendRegistry.factory(type: "plugin")
         return ConformanceSuite(
@@ -66,7 +66,7 @@ func output(of program: String, _ arguments: [String]) -> String? {
 func flipBit(in folder: String, _ key: Key, _ value: [UInt8]) throws { try StoredBytes.flipBit(folder, key, value) }
 
 extension ConformanceWorker {
-    /// The program that runs engines for tests: it lies beside the test bundle.
+    /// The executable that runs backends for tests. It is next to the test bundle.
     static let forTests: ConformanceWorker? = {
         let places = [
             Bundle.main.bundlePath, Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }?.bundlePath,

@@ -8,7 +8,7 @@ import Testing
     @Test("when a thread can't be started those before it are waited for")
     func tooMany() async {
         await #expect(processExitsWith: .success) {
-            // Room for the stacks of a few threads.
+            // Enough address space for the stacks of a few threads.
             let statistics = try String(contentsOfFile: "/proc/self/statm", encoding: .utf8)
             let pages = try #require(statistics.split(separator: " ").first.flatMap { UInt($0) })
             var limit = rlimit()

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Mapped memory behind the end of a file that was cut off gives the same signal as a block that the disk can't read.
+/// Mapped memory beyond the end of a truncated file raises the same signal as a block that the disk cannot read.
 @Suite struct UnreadableBlockTests {
     private let folder: TestFolder
     private let backend: LMDBBackend
@@ -21,7 +21,7 @@ import Testing
         for key in keys { try backend.apply([.put(key.partition, key, record(key, value))]) }
     }
 
-    /// Cuts off the second half, in which some of the values are.
+    /// Truncates the second half of the file, which holds some of the values.
     private func cutFile() throws {
         let length = try #require(
             try FileManager.default.attributesOfItem(atPath: "\(folder.path)/data.mdb")[.size] as? Int)
@@ -30,7 +30,7 @@ import Testing
 
     @Test func `a value that can't be read is damaged, and others are given out`() throws {
         let last = try #require(keys.last)
-        // The tree's own pages, which each batch writes behind everything else, are to stay readable.
+        // The tree's own pages, which each batch writes after everything else, must stay readable.
         for _ in 0..<2 { try backend.apply([.purge(keys[0].partition, keys[0])]) }
         try cutFile()
         var codes: [StorageError.Code?: Int] = [:]

@@ -39,7 +39,7 @@ import Testing
     }
 }
 
-/// What each call of a streamed batch gets.
+/// The result that each call of a streamed batch receives.
 @Suite struct StreamedBatchTests {
     typealias Reply = ScriptedStore.Reply
 

@@ -3,17 +3,17 @@ import NIOHTTP1
 import NIOPosix
 import Synchronization
 
-/// A server that answers requests in the order that a test defines, and repeats the last answer for ever. Requests for
-/// the map have an answer of their own, and are not counted.
+/// A server that sends the responses that a test defines, in order, and then keeps repeating the last one. Requests for
+/// the map have a separate response, and are not counted.
 final class ScriptedStore: Sendable {
     struct Reply: Sendable {
         enum End: Sendable {
             case whole
-            /// The connection closes without a word.
+            /// The connection closes without a response.
             case nothing
             /// The connection closes with this number of bytes missing from the body.
             case missing(Int)
-            /// Nothing is answered, and the connection stays.
+            /// There is no response, and the connection stays open.
             case silence
             /// The body never ends.
             case open
@@ -26,7 +26,7 @@ final class ScriptedStore: Sendable {
 
         static let hangUp = Reply(end: .nothing)
         static let silence = Reply(end: .silence)
-        /// What a node says when it is asked for the map.
+        /// A node's response to a request for the map.
         static let node = problem(404, "unknown_path")
         static let login = Reply(headers: [("content-type", "text/html")], body: "<html>Who are you?</html>")
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVClient
 
-/// Whether a request can have reached the store: a write that may have is never sent again.
+/// Whether a request can have reached the store. A write that may have reached it is never resent.
 @Suite struct SilenceTests {
     static let unsent: [any Error] = [
         HTTPClientError.connectTimeout, HTTPClientError.getConnectionFromPoolTimeout, HTTPClientError.invalidURL,

@@ -4,13 +4,13 @@ import Testing
 
 @testable import KVClient
 
-/// What the client makes of answers, and what it sends again.
+/// How the client interprets responses, and which requests it resends.
 @Suite struct StoreClientTests {
     typealias Reply = ScriptedStore.Reply
 
     private static let version = Version("1.2.3")
 
-    /// What a call throws, and how often it was sent.
+    /// The error that a call throws, and how often the call was sent.
     private func failure(
         _ replies: [Reply], timeout: Duration = .seconds(10), _ call: (StoreClient) async throws(StoreError) -> Void
     ) async throws -> (error: StoreError?, requests: Int) {
@@ -117,7 +117,7 @@ import Testing
     }
 
     @Test func `nobody to ask leaves nothing unknown`() async throws {
-        // Nobody listens on the port of a server that has gone.
+        // Nothing listens on the port of a server that has stopped.
         var free = ""
         try await ScriptedStore(.hangUp).whileListening { free = $0 }
         let client = try StoreClient(free, timeout: .milliseconds(100))

@@ -28,7 +28,7 @@ import Testing
         let lines = Lines()
         let child = try ChildProcess(
             executable: "/bin/sh", arguments: ["-c", "trap '' TERM; echo ready; cat; exit 3"], onLine: lines.add)
-        // Before the trap is set the signal ends the shell.
+        // Before the trap is set, the signal would terminate the shell.
         while lines.all.withLock({ $0.isEmpty }) { await Task.yield() }
         child.stop()
         #expect(await child.ending == .status(3))

@@ -4,9 +4,10 @@ import Testing
 
 @testable import kv
 
-/// One process of `kv up`. The program is a link to the shell, so that it can come and go.
+/// One process of `kv up`. The executable is a link to the shell, so that tests can remove and restore it.
 @Suite struct ProcessKeeperTests {
-    /// Keeps a process that runs `script` in a folder of its own, until `isEnough` says so of a line that is shown.
+    /// Supervises a process that runs `script` in its own directory, until `isEnough` returns `true` for a printed
+    /// line.
     private func keep(
         _ script: String, wasHealthy: Bool,
         until isEnough: @escaping @Sendable (_ program: String, _ line: String) -> Bool

@@ -5,9 +5,9 @@ import Testing
 @testable import KVDocuments
 @testable import kv
 
-/// What is asked again, for how long, and what is said in the end.
+/// Which failures are retried, for how long, and the final error.
 @Suite struct RetryTests {
-    /// A clock that only goes on in pauses.
+    /// A clock that advances only during pauses.
     private final class Clock: Sendable {
         private let state = Mutex((now: ContinuousClock.now, pauses: 0))
 

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVConfiguration
 
-/// The files in `configs` are what they say they are.
+/// Checks that the files in `configs` match their descriptions.
 @Suite struct ExampleConfigurationTests {
     private static let folder = Repository.root.appending(path: "configs")
 

@@ -2,7 +2,7 @@ import KVProtocols
 
 @testable import KVConfiguration
 
-/// A small valid configuration to be broken in one place, and the registry of the tests.
+/// A small valid configuration that tests break in one place, and the tests' backend registry.
 enum Fixture {
     static let backends =
         ["file", "sqlite", "lmdb", "memory"].map { backend($0) } + [backend("plugin", loadsLibrary: true)]
@@ -35,7 +35,7 @@ enum Fixture {
         try ClusterConfiguration.load(text: text, source: "test.json", overrides: overrides, knownBackends: backends)
     }
 
-    /// What is wrong with a text, as `path: message`; empty when nothing is.
+    /// The problems of a configuration text, as `path: message`; empty if there are none.
     static func problems(_ text: String, _ overrides: Overrides = Overrides()) -> [ConfigurationProblem] {
         do throws(ConfigurationProblems) {
             _ = try load(text, overrides)
@@ -45,7 +45,7 @@ enum Fixture {
         }
     }
 
-    /// `minimal` with members set: `("nodes.0.listen", "\"x\"")`; JSON text `nil` removes.
+    /// `minimal` with fields set, as in `("nodes.0.listen", "\"x\"")`. A JSON text of `nil` removes the field.
     static func changed(_ changes: [(path: String, json: String?)]) throws -> String {
         var root = try JSONReader.read(minimal)
         for change in changes {

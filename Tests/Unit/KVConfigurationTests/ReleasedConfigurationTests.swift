@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVConfiguration
 
-/// Configuration files that came with released programs stay valid: nobody edits theirs for an upgrade.
+/// Configuration files that shipped with releases must stay valid, because users do not edit theirs for an upgrade.
 @Suite struct ReleasedConfigurationTests {
     private static let folder = Repository.releases
 

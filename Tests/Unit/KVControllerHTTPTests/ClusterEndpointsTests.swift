@@ -2,7 +2,7 @@ import KVController
 import Synchronization
 import Testing
 
-/// What is changed for the whole cluster.
+/// The endpoints that change cluster-wide settings.
 @Suite struct ClusterEndpointsTests {
     @Test func `a policy is shown and changed, with majorities unless given`() async throws {
         try await withCluster { (cluster: Cluster) async throws in

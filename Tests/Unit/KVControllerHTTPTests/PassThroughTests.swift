@@ -69,7 +69,7 @@ import Testing
                 })
         }
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
-            // What the node's connection threw must not be taken for a mistake of the client's, and answered.
+            // An error from the node's connection must not be mistaken for a client error, and reported as one.
             await #expect(throws: HTTPParserError.invalidEOFState) { try await cluster.request(.get, "/kv/a") }
         }
     }

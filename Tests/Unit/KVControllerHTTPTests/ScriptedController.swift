@@ -4,7 +4,7 @@ import KVDocuments
 import KVProtocols
 import Synchronization
 
-/// A controller whose answers are scripted, and which remembers what it was asked.
+/// A controller that returns scripted responses and records its requests.
 final class ScriptedController: ControllerService {
     struct Script: Sendable {
         var verdict: HealthDocument.Verdict = .ok
@@ -56,7 +56,7 @@ final class ScriptedController: ControllerService {
             recoveryNeeded: false)
     }
 
-    /// Each time the node's last heartbeat is older.
+    /// The node's last heartbeat is older at each call.
     func nodes() async -> NodesDocument {
         let age = script.withLock { script in
             script.age += 1

@@ -11,7 +11,7 @@ import NIOPosix
 import ServiceLifecycle
 import Synchronization
 
-/// A node as the controller sees one: it remembers what it was sent and answers what `reply` says.
+/// A node as the controller sees it. It records its requests, and responds with the result of `reply`.
 final class FakeNode: Sendable {
     struct Seen: Sendable {
         var method: String
@@ -87,7 +87,7 @@ enum HTTPMethodName: String, Sendable {
     case patch = "PATCH"
 }
 
-/// A controller in front of `nodes`, and of `unreachable` names behind a port where nobody listens.
+/// A controller in front of `nodes`, and of the `unreachable` nodes, whose port has no listener.
 func withCluster(
     nodes: [FakeNode] = [], unreachable: [String] = [], security: ServerSecurity = .none,
     _ body: (Cluster) async throws -> Void

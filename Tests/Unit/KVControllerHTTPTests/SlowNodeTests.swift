@@ -8,9 +8,9 @@ import NIOPosix
 import Synchronization
 import Testing
 
-/// Nodes that hang, and nodes that are at a limit: clients of the controller notice as little of them as can be.
+/// Nodes that hang or are at a limit. They should affect the controller's clients as little as possible.
 @Suite(.timeLimit(.minutes(1))) struct SlowNodeTests {
-    /// It takes requests and answers none.
+    /// Accepts requests and never responds.
     private static func hanging(_ name: String) -> FakeNode {
         FakeNode(name) { _ in
             try await Task.sleep(for: .seconds(3_600))
@@ -42,7 +42,7 @@ import Testing
                 let answer = try await cluster.request(method, target, body: body)
                 #expect(answer.status == 200 && answer.headers["kv-served-by"] == "worker2")
             }
-            // Writes keep away from it from then on.
+            // Writes avoid the node from then on.
             for _ in 0..<4 { #expect(try await cluster.request(.put, "/kv/a", body: "v").status == 200) }
             #expect(hanging.seen.withLock { $0.count } == 1, "it was asked again although others answer")
         }

@@ -22,7 +22,7 @@ import Testing
         _ = try streams.state()
     }
 
-    /// Fifty pages cost the controller what one does.
+    /// Fifty open pages cost the controller no more than one.
     @Test func `readers at one moment share one state`() async throws {
         let shared = SharedState(service: ScriptedController())
         let samples = try await withThrowingTaskGroup { group in

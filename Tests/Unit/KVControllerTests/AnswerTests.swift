@@ -5,7 +5,7 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// The JSON that people and programs see.
+/// The JSON that users and applications see.
 @Suite struct AnswerTests {
     private func json(_ value: some Encodable) throws -> [String: Any] {
         let data = try JSONEncoder().encode(value)

@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// Wrong clocks are reported, whichever process they belong to, and no other is blamed.
+/// A wrong clock is reported, whichever process it belongs to, and no other process is blamed.
 @Suite struct ClockTests {
     private static let hour = 3_600_000
 
@@ -54,7 +54,7 @@ import Testing
         #expect(await cluster.events(.alarmCleared).count == 1)
     }
 
-    /// A heartbeat that was long on its way tells an old time.
+    /// A delayed heartbeat carries an old time.
     @Test func aSlowHeartbeatMakesNoClockWrong() async throws {
         var cluster = try await started(3)
         setClocks(&cluster, [0, 0, 0])

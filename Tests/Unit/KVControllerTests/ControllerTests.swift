@@ -151,7 +151,7 @@ import Testing
         #expect(try await cluster.map().partitions.allSatisfy { !$0.isJoint })
         try await cluster.controller.acknowledgeAlarm()
         try await cluster.run(20_000)
-        // Partitions with two live members are repaired; the others need a member to return.
+        // Partitions with two live members are repaired. The rest need a member to return.
         let map = try await cluster.map()
         let live = Set(cluster.nodes.filter(\.isUp).map(\.id))
         #expect(map.partitions.contains { $0.members.allSatisfy(live.contains) })

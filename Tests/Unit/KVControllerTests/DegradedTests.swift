@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// Nodes that are up and say what limits them: a disk that is full or can't be written.
+/// Nodes that are up and report a limitation: a disk that is full or not writable.
 @Suite struct DegradedTests {
     private static let full = "storage is degraded: full: no space is left"
 

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVController
 
-/// What a drain would move, told beforehand.
+/// The preview of the replicas that a drain would move.
 @Suite struct DrainPlanTests {
     private func started(_ count: Int, free: @escaping @Sendable (String) -> UInt64) async throws -> FakeCluster {
         var cluster = try FakeCluster((1...count).map { "worker\($0)" })

@@ -72,7 +72,7 @@ import Testing
         for index in cluster.fake.nodes.indices {
             var heartbeat = cluster.heartbeat(index)
             if index == 1 {
-                // Half of the senders change their story.
+                // Half of the senders change their values over time.
                 var random = SplitMix64(
                     seed: seed.isMultiple(of: 2) ? seed : seed << 32 + UInt64(cluster.fake.clock.now))
                 let full = complete(heartbeat, holdings: cluster.fake.nodes[index].holdings)

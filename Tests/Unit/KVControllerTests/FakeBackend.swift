@@ -1,7 +1,7 @@
 import KVProtocols
 import Synchronization
 
-/// The least that the controller needs: metadata in memory, and a switch that makes `apply` fail.
+/// The minimum that the controller needs: metadata in memory, and a switch that makes `apply` fail.
 final class FakeBackend: StorageBackend {
     private struct Content {
         var metadata: [String: [UInt8]] = [:]
@@ -24,7 +24,7 @@ final class FakeBackend: StorageBackend {
     func tearNextBatch(after operations: Int) { content.withLock { $0.tornAfter = operations } }
     func set(_ name: String, _ value: [UInt8]?) { content.withLock { $0.metadata[name] = value } }
 
-    /// What a copy of the folder would hold.
+    /// A backend with the content that a copy of the directory would have.
     func copy() -> FakeBackend {
         let other = FakeBackend()
         let metadata = content.withLock { $0.metadata }

@@ -16,13 +16,13 @@ func started(_ count: Int, partitions: Int = 16) async throws -> FakeCluster {
     try await started((1...count).map { "worker\($0)" }, partitions: partitions)
 }
 
-/// What became of a call that needs the cluster to go on.
+/// The result of a call that completes only while the cluster keeps running.
 private final class Outcome: Sendable {
     let answer = Mutex<Result<RecoveryDocument, any Error>?>(nil)
 }
 
 extension FakeCluster {
-    /// Runs the cluster until the controller has recovered it, or has said why not.
+    /// Runs the cluster until the controller has recovered it, or has reported why it cannot.
     mutating func recover(_ request: RecoveryRequest = RecoveryRequest()) async throws -> RecoveryDocument {
         let (controller, outcome) = (controller, Outcome())
         Task {
@@ -40,7 +40,7 @@ extension FakeCluster {
     }
 }
 
-/// What happens to nodes in most stories, and what is asked of them afterwards.
+/// The node actions and queries that most scenarios use.
 extension FakeCluster {
     mutating func stop(_ names: String...) throws {
         for name in names { try change(name) { $0.isUp = false } }
@@ -77,7 +77,7 @@ extension FakeNode {
             })
     }
 
-    /// Empties the node's folder: the next process knows nothing.
+    /// Wipes the node's directory, so that the next process starts without any state.
     mutating func empty(incarnation: UInt64) {
         self.incarnation = incarnation
         (boot, durable) = (1, 0)
@@ -91,7 +91,7 @@ extension PolicyDocument {
     }
 }
 
-/// Older releases leave these out, a controller never does.
+/// Older releases omit these fields, but the current controller never does.
 extension HealthDocument {
     var remarks: [String] { notes ?? [] }
     var needsRecovery: Bool { recoveryNeeded ?? false }

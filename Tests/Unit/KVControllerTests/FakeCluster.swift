@@ -6,7 +6,7 @@ import Logging
 import Synchronization
 import Testing
 
-/// A clock that a test moves.
+/// A clock that a test advances.
 final class FakeClock: Sendable {
     private let time = Mutex(1_000_000)
     var now: Int { time.withLock { $0 } }
@@ -17,7 +17,7 @@ final class FakeClock: Sendable {
     }
 }
 
-/// One pretended node process.
+/// One simulated node process.
 struct FakeNode {
     var name: String
     var id = NodeID(0)
@@ -28,25 +28,25 @@ struct FakeNode {
     var address: String
     var zone = ""
     var weight: Int?
-    /// The level of the node's release; `nil`: one that names none.
+    /// The level of the node's release; `nil` for a release that does not report one.
     var level: Int? = ClusterLevel.newest
     var mapEpoch: UInt64 = 0
     var mapChecksum: UInt32?
-    /// What it holds, from its map, told when it is asked.
+    /// The map from which the node reports its holdings when the controller requests them.
     var map: ClusterMap?
     var fence: UInt64 = 0
     var isAsked = false
     var isUp = true
     var isHealthy = true
     var reasons: [String] = []
-    /// What its heartbeats say otherwise.
+    /// Modifies the node's heartbeats.
     var adjust: @Sendable (inout Heartbeat) -> Void = { _ in }
     var verdicts: [HeartbeatReply.Verdict] = []
     var reason = ""
 }
 
-/// A controller, pretended nodes around it, and time that passes in steps of 100 ms. Nodes elect the first live member
-/// and report it synced `syncAfter` milliseconds after a membership was published, and until then how far it is.
+/// A controller with simulated nodes, and time that passes in steps of 100 ms. Nodes elect the first live member. They
+/// report it as synced `syncAfter` milliseconds after a membership was published, and report its progress until then.
 struct FakeCluster {
     let clock = FakeClock()
     var settings: ControllerSettings
@@ -54,7 +54,7 @@ struct FakeCluster {
     var controller: Controller
     var nodes: [FakeNode]
     var syncAfter = 1000
-    /// What leaders report of a partition while it moves.
+    /// The size that leaders report for a partition while it moves.
     var keysPerPartition: UInt64 = 1000
     var absurdProgress = false
     var keysPerNode: UInt64 = 7
@@ -127,7 +127,7 @@ struct FakeCluster {
         }
     }
 
-    /// One heartbeat of a node, and what the node does about the answer. `nil` when the controller had none.
+    /// Sends one heartbeat of a node, and applies the response to the node. `nil` if the controller had no response.
     @discardableResult
     mutating func beat(_ index: Int) async throws -> HeartbeatReply? {
         let reply: HeartbeatReply
@@ -196,7 +196,7 @@ struct FakeCluster {
         )
     }
 
-    /// What must hold between any two maps that follow each other.
+    /// Checks the invariants between any two consecutive maps.
     func checkHistory() {
         for (old, new) in zip(published, published.dropFirst()) {
             #expect(new.epoch > old.epoch)

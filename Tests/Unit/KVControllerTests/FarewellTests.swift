@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// What happens before a node is stopped for an upgrade.
+/// The steps before a node is stopped for an upgrade.
 @Suite struct FarewellTests {
     /// Four nodes of level 5.
     private func old() async throws -> FakeCluster {

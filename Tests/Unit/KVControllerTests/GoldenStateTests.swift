@@ -6,7 +6,7 @@ import Testing
 @testable import KVController
 import KVDocuments
 
-/// Checks that the state stored by controllers of released programs is read, and stored again byte for byte: see
+/// Checks that the state stored by the controllers of released versions is read, and stored again byte for byte. See
 /// `Tests/Releases/README.md`.
 @Suite struct GoldenStateTests {
     @Test(arguments: Recording.all)
@@ -24,7 +24,7 @@ import KVDocuments
         #expect(state.members.map(\.name).sorted() == ["worker1", "worker2", "worker3"])
         #expect(!loaded.events.isEmpty)
 
-        // The map has two places, which take turns: one of two saves writes where the released program did.
+        // The map alternates between two locations, so one of two saves writes where the released version did.
         let own = FakeBackend()
         var writer = ControllerStore(backend: own)
         var stored: [[UInt8]?] = []
@@ -34,7 +34,7 @@ import KVDocuments
         }
         let head = try #require(try released.metadata(.node, "controller_state"))
         #expect(stored.contains(head), "\(String(decoding: stored[1] ?? [], as: UTF8.self))")
-        // The checksum in the head is of the map's bytes. The other place of the released program has an older map.
+        // The checksum in the head covers the map's bytes. The released version's other location has an older map.
         #expect(own.names.filter { $0.hasPrefix("map_") }.count == 2)
 
         let encoder = JSONEncoder()

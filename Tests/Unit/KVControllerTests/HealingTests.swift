@@ -4,7 +4,8 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// One failure after another, nodes that come and go, and what people see of it. Time is pretended: the same every run.
+/// Successive failures, nodes that come and go, and the status that operators see. Time is simulated, so every run is
+/// the same.
 @Suite struct HealingTests {
     @Test func failuresInARowAreRepairedOneAfterTheOther() async throws {
         var cluster = try await started(6)
@@ -38,7 +39,7 @@ import Testing
         #expect(try await cluster.beat(index)?.nextMilliseconds == nil)
     }
 
-    /// The answer to the heartbeat that says that a move is done brings what comes next, without a tick in between.
+    /// The response to the heartbeat that reports a finished move carries the next step, without a tick in between.
     @Test func theEndOfAMoveWaitsForNoTick() async throws {
         var cluster = try await started(6, partitions: 64)
         cluster.syncAfter = 3000

@@ -4,7 +4,7 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// Identities of nodes: empty, swapped, foreign and rolled-back folders, and two processes of one name.
+/// Node identities: empty, swapped, foreign and rolled-back directories, and two processes with one name.
 @Suite struct IdentityTests {
     @Test func aNewNodeGetsANumberAndTheCluster() async throws {
         var cluster = try FakeCluster(four)
@@ -85,15 +85,15 @@ import Testing
         #expect(cluster.nodes[1].verdicts.last == .refused)
         #expect(cluster.nodes[1].reason.contains("read quorum"))
         #expect(await cluster.kinds("worker2").contains(.alarmRaised))
-        // Once another node is back, nothing depends on it any more.
+        // Once another node is back, nothing depends on this node.
         try cluster.start("worker3")
         try await cluster.run(2000)
         #expect(cluster.nodes[1].id == NodeID(5))
         #expect(cluster.nodes[1].verdicts.last == .welcome)
     }
 
-    /// The machines with the newest writes are restored from copies while a third one is away. Both were intact a
-    /// moment ago, and neither may be emptied because the other one still seems to be.
+    /// The machines with the newest writes are restored from backups while a third is down. Both were intact a moment
+    /// ago, and neither may be wiped just because the other still seems intact.
     @Test(arguments: [1, 2]) func machinesThatArePutBackTogetherKeepWhatTheyHave(heartbeatsBetween: Int) async throws {
         var cluster = try await started(3)
         try cluster.stop("worker3")

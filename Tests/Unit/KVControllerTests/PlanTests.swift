@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVController
 
-/// What a recovery plan says about losses.
+/// The losses that a recovery plan reports.
 @Suite struct PlanTests {
     private let rehearsal = RecoveryRequest(isRehearsal: true)
 

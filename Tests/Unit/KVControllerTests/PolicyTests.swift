@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// How many copies there are: as many as wanted, as soon as there are nodes for them.
+/// The number of replicas reaches the replication factor as soon as there are enough nodes.
 @Suite struct PolicyTests {
     private func copies(_ cluster: FakeCluster) async throws -> Set<Int> {
         Set(try await cluster.map().partitions.map(\.members.count))
@@ -41,7 +41,7 @@ import Testing
             try await cluster.run(until: isCalm)
             #expect(try await copies(cluster) == [replicas])
             #expect(try await cluster.map().partitions.allSatisfy { $0.quorum == policy.quorum })
-            // A partition says how many members it needs, unless it is a majority.
+            // A partition reports its quorum sizes, unless they are majorities.
             let told = Set(await cluster.controller.partitions().partitions.map { [$0.writeQuorum, $0.readQuorum] })
             let majority = replicas / 2 + 1
             #expect(told == [write == majority && read == majority ? [nil, nil] : [write, read]])
@@ -51,7 +51,7 @@ import Testing
         }
         #expect(await cluster.events(.policyChanged).count == 4)
         cluster.checkHistory()
-        // It outlasts the controller, and the file no longer counts.
+        // The policy survives a controller restart, and the file no longer applies.
         try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 2, write: 2, read: 1))
         try await cluster.restartController()
         try await cluster.run(until: isCalm)

@@ -4,7 +4,7 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// What people see of moves while they last, and what a restart of the controller leaves of it.
+/// The progress that operators see during moves, and how much of it survives a controller restart.
 @Suite struct ProgressTests {
     @Test func aMoveShowsKeysBytesAndTheTimeLeft() async throws {
         var cluster = try await started(6)
@@ -146,7 +146,7 @@ import Testing
         try await cluster.run(15_000)
         #expect(await cluster.controller.health().alarm == nil)
         #expect(await cluster.events(.alarmRaised).count { $0.code == "mass_failure" } == 1)
-        // Once they were up, losing them again is news.
+        // Once the nodes have been up, their next failure raises a new alarm.
         try cluster.start("worker1", "worker3", "worker5")
         try await cluster.run(1000)
         try cluster.stop("worker1", "worker3", "worker5")

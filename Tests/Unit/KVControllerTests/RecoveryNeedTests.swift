@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// A controller whose folder does not belong to the nodes around it changes nothing, and says what goes on.
+/// A controller whose directory does not match the running nodes changes nothing, and reports the situation.
 @Suite struct RecoveryNeedTests {
     @Test func anEmptyFolderBesideNodesWaitsForAPerson() async throws {
         var cluster = try await started()
@@ -20,7 +20,7 @@ import Testing
         #expect(await cluster.events(.alarmRaised).count == 1)
     }
 
-    /// Otherwise the empty nodes would be a new cluster, healthy and without a key.
+    /// Otherwise the empty nodes would form a new cluster, which would be healthy but have no keys.
     @Test func emptyNodesWaitBesideOneThatHasData() async throws {
         var cluster = try await started()
         for index in 0..<3 { cluster.nodes[index].empty(incarnation: UInt64(90 + index)) }
@@ -28,7 +28,7 @@ import Testing
         try await cluster.run(30_000)
         try await expectNeed(cluster)
         #expect(await cluster.controller.clusterMap == nil)
-        // When the last node begins anew, too, they are a new cluster.
+        // When the last node is wiped too, they form a new cluster.
         cluster.nodes[3].empty(incarnation: 93)
         try await cluster.run { await $0.controller.health().verdict == .ok }
         #expect(await cluster.kinds().contains(.alarmCleared))
@@ -70,7 +70,7 @@ import Testing
         #expect(try await cluster.map().epoch == epoch, "nothing is published")
     }
 
-    /// Last night's copies of all machines, the controller's taken last.
+    /// Last night's backups of all machines, with the controller's taken last.
     @Test func nodesThatWerePutBackTogetherKeepWhatTheyHave() async throws {
         var cluster = try await started()
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 5000 }
@@ -87,7 +87,8 @@ import Testing
         }
     }
 
-    /// Every answer says who gives it and how new its map is: nodes weigh it by that.
+    /// Every response identifies its controller and the epoch of its map, which nodes use to decide whether to trust
+    /// it.
     @Test func answersNameTheirController() async throws {
         var cluster = try await started()
         let first = try #require(try await cluster.beat(0))

@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// `kv recover` as the controller does it.
+/// The controller's side of `kv recover`.
 @Suite struct RecoveryTests {
     private func modern(partitions: Int = 16) async throws -> FakeCluster {
         var cluster = try await started(partitions: partitions)
@@ -35,7 +35,7 @@ import Testing
         #expect(cluster.nodes.map(\.id) == before.nodes.map(\.id))
         #expect(await !cluster.controller.health().needsRecovery)
 
-        // It heals again, gives no number twice, and a restart finds what was stored.
+        // The cluster heals again, no ID is assigned twice, and a restart finds the stored state.
         try await cluster.restartController()
         try cluster.change("worker4") { $0.empty(incarnation: 99) }
         try await cluster.run(until: isHealed)
@@ -91,7 +91,7 @@ import Testing
             #expect(Set(map.partitions[partition].members) == [NodeID(1), NodeID(4)])
             #expect(map.partitions[partition].joined.allSatisfy { $0.epoch == 0 }, "nobody drops anything")
         }
-        // A node that returns is a new member: nobody relies on its data.
+        // A node that returns is a new member, so the cluster does not rely on its data.
         try cluster.start("worker2")
         try await cluster.run(2000)
         #expect(cluster.nodes[1].id.rawValue > 100_000)
@@ -153,7 +153,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .ok)
     }
 
-    /// Last night's copies of all machines: the controller remembers more than any of them.
+    /// Last night's backups of all machines. The controller remembers a later state than any of them.
     @Test func copiesGoOnUnderNewIncarnations() async throws {
         var cluster = try await modern()
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 5000 }
@@ -168,7 +168,7 @@ import Testing
         #expect(cluster.nodes.map(\.id) == before.map(\.id))
         #expect(zip(before, cluster.nodes).allSatisfy { $0.incarnation != $1.incarnation })
 
-        // The machine of which the copy was taken comes back beside it.
+        // The machine that the backup was taken from comes back alongside the restored one.
         var original = before[0]
         original.boot += 1
         cluster.nodes.append(original)
@@ -177,7 +177,7 @@ import Testing
         #expect(cluster.nodes[0].verdicts.last == .welcome)
     }
 
-    /// The controller dies after the nodes were told, and starts with the folder that it had.
+    /// The controller dies after the nodes were notified, and restarts with its previous directory.
     @Test func aRecoveryThatBrokeOffIsAskedFor() async throws {
         var cluster = try await modern()
         for index in cluster.nodes.indices {

@@ -4,7 +4,7 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// What the controller remembers.
+/// The state that survives a controller restart.
 @Suite struct RestartTests {
     @Test func aRestartKeepsMapMembersAndEvents() async throws {
         var cluster = try await started()
@@ -49,12 +49,12 @@ import Testing
         (hello.incarnation, hello.node, hello.cluster) = (4711, NodeID(0), 0)
         try cluster.stop("worker1")
         try await cluster.run(2000)
-        // The old identity is given up only once the others have sent heartbeats after this one.
+        // The old identity is given up only once the other nodes have sent heartbeats after this one.
         #expect(try await cluster.controller.heartbeat(hello).verdict == .refused)
         try await cluster.run(500)
         let first = try await cluster.controller.heartbeat(hello)
         try await cluster.restartController()
-        // A refusal that is meant for a moment is not reported.
+        // A temporary rejection is not reported.
         #expect(try await cluster.controller.heartbeat(hello).verdict == .refused)
         #expect(await !cluster.events(.alarmRaised).contains { $0.message.contains("was rejected") })
         try await cluster.run(1000)

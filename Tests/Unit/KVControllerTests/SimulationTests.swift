@@ -5,7 +5,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
-/// Random failures, and what must hold whatever happens. Deterministic per seed.
+/// Random failures, and the invariants that must hold regardless. Deterministic per seed.
 @Suite struct SimulationTests {
     struct Random {
         var state: UInt64
@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    /// What a person does in between; the controller may well refuse it.
+    /// An operator's command between failures, which the controller may reject.
     private func operate(_ cluster: FakeCluster, _ number: Int, on node: String) async {
         do {
             switch number {
@@ -56,7 +56,8 @@ import Testing
         for index in cluster.nodes.indices { cluster.nodes[index].isUp = true }
         for node in cluster.nodes { await operate(cluster, 11, on: node.name) }
         try await cluster.run(20_000)
-        // A folder that was emptied while the others were down is refused until a person acts: here it is "put back".
+        // A node whose directory was wiped while its peers were down is rejected until an operator acts. Here the
+        // directory is restored.
         let map = try await cluster.map()
         for index in cluster.nodes.indices where cluster.nodes[index].verdicts.last == .refused {
             guard let info = map.node(named: cluster.nodes[index].name) else { continue }

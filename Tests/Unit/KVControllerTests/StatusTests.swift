@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVController
 
-/// What the status reports about missing replicas, zones, restores and policies that are not applied.
+/// How the status reports missing replicas, zones, restores and policies that are not applied.
 @Suite struct StatusTests {
     private func lag(_ node: NodeID?, in cluster: inout FakeCluster) {
         for index in cluster.nodes.indices {

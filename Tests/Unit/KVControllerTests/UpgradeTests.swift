@@ -3,7 +3,7 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// A cluster whose programs are replaced one after the other.
+/// A cluster during a rolling upgrade.
 @Suite struct UpgradeTests {
     /// Three nodes of the old release.
     private func old(policy: ReplicationPolicy = .standard) async throws -> FakeCluster {
@@ -37,7 +37,7 @@ import Testing
         try await cluster.controller.finishUpgrade()
         #expect(try await cluster.map() == after, "repeating it is harmless")
 
-        // An old program may not come back, and a new cluster's folder is none for it.
+        // The old release may not return, and it cannot use a new cluster's directory either.
         try cluster.change("worker1") { $0.level = nil }
         let reply = try await cluster.beat(0)
         #expect(reply?.verdict == .refused)
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test func copiesFollowOnceAnUpgradeIsFinished() async throws {
-        // A cluster that began with one node under the old release kept one copy.
+        // A cluster that began with one node under the old release kept one replica.
         var cluster = try await old(policy: ReplicationPolicy(replicas: 1, write: 1, read: 1))
         cluster.settings.policy = .standard
         try await cluster.restartController()
@@ -67,7 +67,7 @@ import Testing
         #expect(try await cluster.controller.node("worker1").leading == 0)
         try await cluster.run(60_000)
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.last == worker1 })
-        // It was started again: it may lead as before.
+        // The node was restarted, so it may be a leader again.
         try cluster.change("worker1") { $0.boot += 1 }
         try await cluster.run { try await $0.controller.node("worker1").leading > 0 }
         cluster.checkHistory()

@@ -3,10 +3,10 @@ import KVDocuments
 import KVProtocols
 import Testing
 
-/// Planned changes are no faults, and faults are no planned changes.
+/// Planned changes are not reported as faults, and faults are not reported as planned changes.
 @Suite struct VerdictTests {
-    /// Lets time pass with staggered heartbeats, as in reality: between two of them a partition that changes hands
-    /// seems to have no leader. Returns every verdict, with its reasons.
+    /// Lets time pass with staggered heartbeats, as in reality. Between two heartbeats, a partition whose leadership is
+    /// being transferred seems to have no leader. Returns every health status, with its reasons.
     private func verdicts(_ cluster: inout FakeCluster, milliseconds: Int) async throws -> Set<String> {
         var seen: Set<String> = []
         for step in 0..<(milliseconds / 100) {
@@ -81,11 +81,11 @@ import Testing
         #expect(seen.contains("degraded; Partitions without a leader: 1"))
     }
 
-    /// Two of three are gone, and still count as up: keys can't be served, whatever was planned.
+    /// Two of three nodes are gone, but still count as up. Keys cannot be served, whatever was planned.
     @Test func membersThatCannotElectAreAFaultBeforeTheyAreDown() async throws {
         var cluster = try await started(3)
         let others = cluster.nodes.prefix(2).map(\.id)
-        // What they said last is that they lead nothing any more.
+        // Their last heartbeats report that they no longer lead any partition.
         for index in 0..<2 {
             cluster.nodes[index].adjust = { $0.leading = [] }
             try await cluster.beat(index)

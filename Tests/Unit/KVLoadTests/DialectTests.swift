@@ -4,7 +4,7 @@ import Testing
 @testable import KVMeasure
 @testable import KVLoad
 
-/// Requests as they leave, answers as they arrive: in any pieces.
+/// The requests that are sent, and the parsing of responses that arrive in arbitrary pieces.
 @Suite struct DialectTests {
     private var plan: LoadPlan {
         var plan = LoadPlan()
@@ -20,7 +20,7 @@ import Testing
         return String(buffer: buffer)
     }
 
-    /// Parses the answer in all possible pieces: an incomplete one must return nothing and consume nothing.
+    /// Parses the response in all possible pieces. An incomplete response must return nothing and consume nothing.
     private func answer(
         _ dialect: some LoadDialect, _ text: String, _ question: LoadQuestion
     ) throws -> LoadAnswer {

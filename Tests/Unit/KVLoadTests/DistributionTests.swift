@@ -26,8 +26,8 @@ import Testing
         #expect(counts.count == 10 && counts.values.allSatisfy { 800...1_200 ~= $0 })
     }
 
-    /// Checks the ranks themselves: 1 / (k + 1)^0.99 over 1,000 records gives the first one 12.8 % and the first ten 38
-    /// %.
+    /// Checks the ranks themselves: 1 / (k + 1)^0.99 over 1,000 records gives the first record 12.8%, and the first ten
+    /// 38%.
     @Test func `ranks are zipfian`() {
         let ranks = ZipfRanks(count: 1_000)
         var random = BenchRandom(seed: 3)

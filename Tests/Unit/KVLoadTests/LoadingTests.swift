@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVLoad
 
-/// What must not be taken for a store with its records in it.
+/// Servers that must not be mistaken for a store that has its records loaded.
 @Suite(.timeLimit(.minutes(1))) struct LoadingTests {
     private func plan(_ endpoint: LoadEndpoint, _ target: LoadTarget) -> LoadPlan {
         var plan = LoadPlan()
@@ -12,7 +12,7 @@ import Testing
         return plan
     }
 
-    /// What the run fails with.
+    /// The error with which the run fails.
     private func failure(
         _ server: ScriptedServer, _ target: LoadTarget, _ change: (inout LoadPlan) -> Void = { _ in }
     ) async throws -> String {
@@ -57,7 +57,7 @@ import Testing
         #expect(error?.description.contains("to 127.0.0.1:1:") == true)
     }
 
-    /// Each thread needs a connection to each master: four don't do for three masters from two threads.
+    /// Each thread needs a connection to each master, so four are not enough for three masters and two threads.
     @Test func `more masters than were named need connections, too`() async throws {
         let server = ScriptedServer(nodes: { port in
             """

@@ -5,7 +5,7 @@ import FoundationXML
 import Synchronization
 import Testing
 
-/// Whole runs against a server of Redis's protocol that does as it is told.
+/// Whole runs against a scripted server that speaks the Redis protocol.
 @Suite(.timeLimit(.minutes(2))) struct RunTests {
     private func plan(_ endpoint: LoadEndpoint, _ mix: String = "get") throws -> LoadPlan {
         var plan = LoadPlan()
@@ -40,7 +40,7 @@ import Testing
         let report = LoadReport(result)
         #expect(json?["optimized"] as? Bool == false && report.text.contains("unoptimized"))
         #expect(report.text.contains("update") && report.html.contains("<polyline"))
-        // All but the doctype and the one tag that HTML leaves open is XML.
+        // Apart from the doctype and the one tag that HTML leaves open, the report is XML.
         let xml = report.html.replacingOccurrences(of: "<!doctype html>", with: "").replacing(
             #/<meta [^>]*>/#, with: "")
         let parser = XMLParser(data: Data(xml.utf8))
@@ -126,11 +126,11 @@ import Testing
         #expect(sum.failures.keys.allSatisfy { $0.count <= 80 })
     }
 
-    /// 400 a second: a stall of half a second hits the operations that came due meanwhile, 200 of them, and each of
-    /// those waited as long as it was due before the end of the stall.
+    /// At 400 per second, a stall of half a second affects the 200 operations that become due during it. Each of them
+    /// waits from its due time until the end of the stall.
     @Test func `what was due while the server stalled waited since it was due`() async throws {
         let server = ScriptedServer { number, _ in
-            // Nobody else is answered either: there is one thread.
+            // No other connection gets a response either, because there is one thread.
             if number == 100 { usleep(500_000) }
             return .usual
         }

@@ -4,24 +4,24 @@ import Synchronization
 
 @testable import KVLoad
 
-/// A server that does as it is told. It has one thread, and every connection is answered in order.
+/// A scripted server. It has one thread, and responds in order on every connection.
 final class ScriptedServer: Sendable {
     enum Reply {
-        /// Redis's usual one: OK, or a value of five bytes.
+        /// Redis's usual reply: OK, or a value of five bytes.
         case usual
         case text(String)
-        /// An answer after a delay; other connections are answered meanwhile.
+        /// A response after a delay, during which other connections are served.
         case late(String, TimeAmount)
         case close
-        /// Closes, and listens no more.
+        /// Closes the connection and stops listening.
         case vanish
     }
 
     let requests = Atomic<Int>(0)
     let sets = Atomic<Int>(0)
-    /// What the request of this number, counted over all connections from 1, is answered with.
+    /// The response to the request with this number, counted from 1 over all connections.
     private let script: @Sendable (Int, String) -> Reply
-    /// What `CLUSTER NODES` says, by the server's own port.
+    /// The output of `CLUSTER NODES`, given the server's own port.
     private let nodes: @Sendable (Int) -> String
 
     init(
@@ -55,7 +55,7 @@ final class ScriptedServer: Sendable {
         return try result.get()
     }
 
-    /// An answer of HTTP with a body of JSON.
+    /// An HTTP response with a JSON body.
     static func http(_ status: String, _ body: String) -> String {
         "HTTP/1.1 \(status)\r\nContent-Length: \(body.utf8.count)\r\n\r\n\(body)"
     }
@@ -67,7 +67,7 @@ final class ScriptedServer: Sendable {
 
         init(_ server: ScriptedServer) { self.server = server }
 
-        /// One request arrives at a time: clients wait for answers.
+        /// One request arrives at a time, because clients wait for responses.
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             let text = String(buffer: unwrapInboundIn(data))
             if text.contains("CLUSTER") {

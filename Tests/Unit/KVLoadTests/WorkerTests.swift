@@ -6,7 +6,7 @@ import Testing
 @testable import KVMeasure
 @testable import KVLoad
 
-/// When operations are sent, over which connection, and what the end of a phase does to those that were not.
+/// When operations are sent, over which connection, and how the end of a phase affects unsent operations.
 @Suite(.timeLimit(.minutes(2))) struct WorkerTests {
     private static let read = ScriptedServer.http("200 OK", #"{"key":"k","value":"12345"}"#)
 
@@ -27,7 +27,7 @@ import Testing
         return worker
     }
 
-    /// One phase at fixed times, given as nanoseconds from its beginning.
+    /// Runs one phase on a fixed schedule. Times are in nanoseconds from its beginning.
     private func run(
         _ worker: LoadWorker<KVDialect>, end: UInt64, interval: Double, offset: Double = 0
     ) async throws -> LoadTally {
@@ -39,7 +39,7 @@ import Testing
         }.get()
     }
 
-    /// The second operation is due one nanosecond before the end, so that its alarm rings after it.
+    /// The second operation is due one nanosecond before the end, so that its timer fires after the end.
     @Test func `what came due too late to be sent keeps nobody from being answered`() async throws {
         let server = ScriptedServer { _, _ in .late(WorkerTests.read, .milliseconds(500)) }
         let tally = try await server.whileListening { endpoint in
@@ -63,7 +63,7 @@ import Testing
         #expect(all > 40 && tally.sent.allSatisfy { $0 > all / 8 }, "\(tally.sent)")
     }
 
-    /// Due are those at 1/2, 3/2 and 5/2 of three intervals.
+    /// Operations are due after 1/2, 3/2 and 5/2 of the three intervals.
     @Test(arguments: [0, 0.5] as [Double])
     func `operations that nobody could send are all counted`(offset: Double) async throws {
         let interval = 100_000_000 / 3.0
@@ -73,7 +73,7 @@ import Testing
         #expect(tally.neverSent == 3)
     }
 
-    /// Gone before loading begins, so that no operation can fail.
+    /// The server is gone before loading begins, so that no operation can fail.
     @Test func `loading waits for no server that stays away`() async throws {
         let server = ScriptedServer { _, _ in .vanish }
         let tally = try await server.whileListening { endpoint in

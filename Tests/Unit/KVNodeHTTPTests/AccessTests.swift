@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 
 @Suite struct AccessTests {
-    /// A server that wants tokens, and one of each sort.
+    /// A server that requires tokens, and one token of each kind.
     private static func withGuardedServer(
         limits: HTTPServerLimits = HTTPServerLimits(),
         _ body: @escaping @Sendable (RawHTTP, ScriptedNode, [String: [String: String]]) async throws -> Void
@@ -55,14 +55,14 @@ import Testing
         }
     }
 
-    /// Paths and methods as the interface's own description lists them.
+    /// The paths and methods that the OpenAPI document lists.
     private static func operations(_ http: RawHTTP, _ headers: [String: String]) async throws -> [(String, String)] {
         let text = try await http("GET", "/openapi.json", headers).body
         let document = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
         let paths = try #require(document["paths"] as? [String: [String: Any]])
         return paths.flatMap { path, item -> [(String, String)] in
             let methods = item.filter { ["get", "head", "put", "post", "delete"].contains($0.key) }
-            // What only the controller answers is tested there.
+            // Routes that only the controller serves are tested there.
             return methods.filter { !(($0.value as? [String: Any])?["tags"] as? [String] ?? []).contains("controller") }
                 .map { ($0.key.uppercased(), path.replacing("{key}", with: "a")) }
         }
@@ -86,7 +86,7 @@ import Testing
             #expect(try await http("GET", "/nothing").status == 401)
             let wrong = try await http("GET", "/kv/a", ["Authorization": "Bearer reader.0"])
             #expect(wrong.status == 401 && !wrong.body.contains("reader.0"))
-            // No operation of a client without the right to it has reached the node.
+            // No operation from a client without the permission for it has reached the node.
             let changes = node.operations.filter { if case .get = $0 { false } else { true } }
             #expect(changes.isEmpty)
             #expect(
@@ -141,7 +141,7 @@ import Testing
             for _ in 0..<150 {
                 statuses.insert(try await http("GET", "/kv/a", ["Authorization": "Bearer admin.0"]).status)
             }
-            // The second of the two servers begins where the first has ended.
+            // The second of the two servers starts with the state that the first has left.
             #expect(statuses.contains(429) && statuses.isSubset(of: [401, 429]))
             #expect(try await http("GET", "/kv/a", headers["admin", default: [:]]).status != 429)
         }

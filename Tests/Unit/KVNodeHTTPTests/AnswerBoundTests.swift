@@ -5,13 +5,13 @@ import KVReplication
 import Synchronization
 import Testing
 
-/// What bounds the bytes of one answer.
+/// The limits on the size of one response.
 @Suite struct AnswerBoundTests {
     private func document(_ text: String) throws -> [String: Any] {
         try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     }
 
-    /// The `status` of each operation, or another member.
+    /// The `status` of each operation, or another field.
     private func results<Member>(_ answer: RawHTTP.Answer, _ member: String) throws -> [Member] {
         let results = try #require(try document(answer.body)["results"] as? [[String: Any]])
         return results.compactMap { $0[member] as? Member }

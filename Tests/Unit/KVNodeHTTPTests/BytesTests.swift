@@ -1,7 +1,7 @@
 @testable import KVHTTP
 import Testing
 
-/// What looks at eight bytes at a time must say what looking at each would.
+/// Code that scans eight bytes at a time must agree with a byte-by-byte scan.
 @Suite struct BytesTests {
     private func eight(_ bytes: [UInt8]) -> EightBytes {
         bytes.withUnsafeBytes { EightBytes($0, at: 0) }

@@ -2,15 +2,15 @@ import KVHTTP
 import KVReplication
 import Testing
 
-/// A value is stored as a whole or not at all: a request whose connection ends within its body has no effect.
+/// A value is stored completely or not at all. A request whose connection closes within its body has no effect.
 @Suite struct CutOffBodyTests {
     /// How the connection ends.
     enum End: CaseIterable {
-        /// The client says that it sends nothing more.
+        /// The client closes its sending side.
         case input
         /// The client is gone.
         case client
-        /// Nothing comes any more.
+        /// The client stops sending, and keeps the connection open.
         case idle
     }
 
@@ -32,7 +32,7 @@ import Testing
                 if end == .input { connection.endInput() }
                 return connection.receive(upTo: .max)
             }
-            // What comes after it on another connection is answered: by then the first is over, or at its end.
+            // A later request on another connection gets a response. By then the first request is over, or about to be.
             _ = try await http("PUT", "/kv/after", ["Content-Type": "text/plain"], body: "v")
             if end == .client { try await http.connected { _ = $0.receive(upTo: .max) } }
             #expect(node.operations == [.put(.of("after"), value: Array("v".utf8), expiresAt: 0, .none)])

@@ -7,7 +7,7 @@ import NIOHTTP1
 import Synchronization
 import Testing
 
-/// The handler by itself, where each step is the test's.
+/// The handler in isolation, with the test driving each step.
 @Suite struct FastPathHandlerTests {
     private final class Answerer: FastPath {
         let maximumBodyLength = 64 << 10
@@ -59,7 +59,7 @@ import Testing
 
     private func send(_ text: String) throws { try channel.writeInbound(ByteBuffer(string: text)) }
 
-    /// What the general path would answer.
+    /// Sends the response that the general path would send.
     private func answerGenerally() throws {
         try channel.writeOutbound(HTTPServerResponsePart.head(HTTPResponseHead(version: .http1_1, status: .ok)))
         try channel.writeOutbound(HTTPServerResponsePart.end(nil))
@@ -81,7 +81,7 @@ import Testing
     @Test func `nothing is done after the last request that a client announced`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         try answerGenerally()
-        // The parser refuses it; the fastPath is not asked.
+        // The parser rejects the request, and the fast path is not consulted.
         _ = try? send("PUT /kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
         #expect(answerer.count == 0)
     }

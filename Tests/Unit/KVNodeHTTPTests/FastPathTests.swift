@@ -3,10 +3,10 @@ import KVProtocols
 import KVReplication
 import Testing
 
-/// What is particular to the fastPath; that it answers like the general path is shown by every other suite, which runs
-/// against both.
+/// Behavior that is specific to the fast path. Every other suite runs against both paths, which shows that their
+/// responses are the same.
 @Suite struct ShortcutTests {
-    /// The `X-Request-Id` of each answer, in the order of the answers.
+    /// The `X-Request-Id` of each response, in order.
     private func ids(_ bytes: [UInt8]) -> [String] {
         String(decoding: bytes, as: UTF8.self).split(separator: "\r\n").compactMap { line in
             line.lowercased().hasPrefix("x-request-id: ") ? String(line.dropFirst("x-request-id: ".count)) : nil
@@ -45,8 +45,8 @@ import Testing
         }
     }
 
-    /// Sends bodies that look like requests, a body that only the parser can delimit, and the fastPath's requests
-    /// between them.
+    /// Sends bodies that look like requests, a body that only the parser can delimit, and fast-path requests between
+    /// them.
     @Test(arguments: [1, 3, 50, 10_000])
     func `requests that come in pieces are the same requests`(piece: Int) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in

@@ -6,7 +6,7 @@ import NIOEmbedded
 import NIOHTTP1
 import Testing
 
-/// What the fastPath takes for a request must be the very request that the parser behind it would have seen.
+/// The request that the fast path recognizes must be exactly the one that the parser behind it would have seen.
 @Suite struct HeadFindingTests {
     private static let heads = [
         "GET /kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n",
@@ -32,7 +32,7 @@ import Testing
         try RequestHead.find(in: ByteBuffer(bytes: bytes), maximumFields: 100)
     }
 
-    /// What the parser of the general path makes of these bytes; `nil` when it refuses them.
+    /// The result of the general path's parser for these bytes; `nil` if it rejects them.
     private func parsed(
         _ bytes: some Sequence<UInt8>
     ) -> (head: HTTPRequestHead?, body: Int, isEnded: Bool, heads: Int)? {
@@ -57,7 +57,7 @@ import Testing
         return result
     }
 
-    /// The parser leaves the blanks after a value there, which belong to the line and not to the value.
+    /// The parser keeps trailing whitespace, which belongs to the line and not to the value.
     private func values(_ name: String, _ head: HTTPRequestHead) -> [String?] {
         head.headers[name].map { value in
             var value = value[...]
@@ -93,7 +93,7 @@ import Testing
             let target = head.head.path + (head.head.query.map { "?" + $0 } ?? "")
             #expect(seen.uri == target && seen.method.rawValue == head.head.method.rawValue, shown)
             #expect(seen.version == .http1_1, shown)
-            // After the last that the client announces, nothing is read any more.
+            // Nothing is read after a request that the client marks as its last.
             #expect((parsed(bytes[..<end] + Self.next)?.heads == 2) == !head.head.ends, shown)
             #expect(values("host", seen) == [head.head.host], shown)
             guard head.isPlain else { continue }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// Pages of other sites can let a name of theirs point to this machine.
+/// A page on another site can point one of its host names at this machine (DNS rebinding).
 @Suite struct HostTests {
     @Test(arguments: ["evil.example", "evil.example:8001", "localhost.evil.example", "127.0.0.1.evil.example", "a.b."])
     func `requests to a foreign name are refused, reads too`(host: String) async throws {

@@ -92,7 +92,8 @@ import Testing
             let chunk = "10000\r\n" + String(repeating: "v", count: 65_536) + "\r\n"
             for _ in 0..<400 { request += chunk }
             let bytes = Array(request.utf8)
-            // The server closes while bytes are still coming: the answer may be lost with them, the end may not.
+            // The server closes while bytes are still arriving. The response may be lost with them, but the close must
+            // be seen.
             let answer = RawHTTP.parse(String(decoding: try await http.sendRaw(bytes), as: UTF8.self))
             #expect(answer == nil || answer?.status == 413)
             #expect(node.operations.isEmpty)
@@ -168,7 +169,7 @@ import Testing
             let last = try await http.connected { resting in
                 resting.send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
                 _ = resting.receive(upTo: 1)
-                // Each of these ends after the time that a resting one would have had.
+                // Each of these closes after the timeout that an idle connection would have had.
                 for _ in 0..<2 {
                     let stuck = RawConnection(port: port)
                     stuck?.send("GET /livez HTT")

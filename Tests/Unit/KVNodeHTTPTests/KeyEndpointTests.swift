@@ -166,7 +166,7 @@ import Testing
         }
     }
 
-    /// Each form is a representation of its own, with a strong tag of its own.
+    /// Each form is a separate representation, with its own strong ETag.
     @Test func `a known version is not sent again in the same form`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.answer(.value(.of("k", Array("v".utf8))))

@@ -5,7 +5,7 @@ import KVReplication
 import Synchronization
 import Testing
 
-/// Writes that keep the expiry of the value before, and writes that are followed.
+/// Writes that keep the previous value's expiry, and writes that are traced.
 @Suite struct KeyWriteTests {
     private static let body = #"{"value":"new","keep_ttl":true}"#
     private static let new = Array("new".utf8)

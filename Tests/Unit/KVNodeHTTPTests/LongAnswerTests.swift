@@ -4,7 +4,7 @@ import KVProtocols
 import KVReplication
 import Testing
 
-/// Answers that are longer than the system takes at once, and clients that do not take them at once.
+/// Responses that exceed the socket's buffer, and clients that are slow to read them.
 @Suite struct LongAnswerTests {
     private static let length = 8 << 20
     private static let long = [UInt8](repeating: UInt8(ascii: "v"), count: length)
@@ -79,7 +79,7 @@ import Testing
         }
     }
 
-    /// The server has one place: the second client is answered when the first has lost it.
+    /// The server allows one connection, so the second client gets a response once the first has been disconnected.
     @Test func `a client that takes nothing of its answer loses its connection`() async throws {
         let limits = HTTPServerLimits(idleTimeout: .milliseconds(300), maximumConnections: 1)
         try await withServer(limits: limits) { (http: RawHTTP, node: ScriptedNode) async throws in
@@ -112,7 +112,7 @@ import Testing
     }
 }
 
-/// Keeps a connection open; it is used by nobody meanwhile.
+/// Keeps a connection open, without any thread using it.
 private final class UncheckedHold: @unchecked Sendable {
     private let connection: RawConnection
     init(_ connection: RawConnection) { self.connection = connection }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// One TCP connection, blocking; closed when let go of. Belongs to one thread.
+/// One blocking TCP connection, which is closed on release. Used by one thread.
 final class RawConnection {
     private let descriptor: Int32
 
@@ -39,10 +39,11 @@ final class RawConnection {
         }
     }
 
-    /// Says that nothing more will be sent.
+    /// Closes the sending side.
     func endInput() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-    /// What comes until the server closes, or `limit` bytes; calls `onPart` after each part with how many there are.
+    /// Reads until the server closes, or up to `limit` bytes. Calls `onPart` after each part with the number of bytes
+    /// so far.
     func receive(upTo limit: Int, part: Int = 65_536, onPart: (Int) -> Void = { _ in }) -> [UInt8] {
         var result: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: part)

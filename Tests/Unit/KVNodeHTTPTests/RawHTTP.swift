@@ -7,8 +7,8 @@ import NIOPosix
 import ServiceLifecycle
 import Testing
 
-/// A server on a free port, for the time of `body`; then another without the fastPath, for the same again: both ways
-/// through the server answer alike.
+/// Runs `body` with a server on a free port, and then again with a server without the fast path, because both paths
+/// must give the same responses.
 func withServer(
     limits: HTTPServerLimits = HTTPServerLimits(), hosts: [String] = [], security: ServerSecurity = .none,
     maximumBodyLength: Int? = nil, _ body: (RawHTTP, ScriptedNode) async throws -> Void
@@ -45,7 +45,7 @@ func withServer(
     }
 }
 
-/// Speaks HTTP/1.1 byte by byte, so that nothing is made nicer on the way.
+/// Sends raw HTTP/1.1, so that no library normalizes the requests.
 struct RawHTTP: Sendable {
     let port: Int
 
@@ -55,7 +55,7 @@ struct RawHTTP: Sendable {
         var body: String
     }
 
-    /// Sends one request and gives the answer; the connection is closed afterwards.
+    /// Sends one request and returns the response. The connection is closed afterwards.
     func callAsFunction(
         _ method: String, _ target: String, _ headers: [String: String] = [:], body: String? = nil
     ) async throws -> Answer {
@@ -77,7 +77,7 @@ struct RawHTTP: Sendable {
         return try #require(RawHTTP.parse(text), "no HTTP answer: \(text.prefix(200))")
     }
 
-    /// Blocking calls have a thread of their own: the server under test needs those that tasks share.
+    /// Blocking calls run on their own thread, because the server under test needs the threads that tasks share.
     func sendRaw(_ bytes: [UInt8]) async throws -> [UInt8] {
         let answer: [UInt8]? = await withCheckedContinuation { continuation in
             Thread.detachNewThread { continuation.resume(returning: request(bytes)) }
@@ -85,7 +85,7 @@ struct RawHTTP: Sendable {
         return try #require(answer, "no connection")
     }
 
-    /// A connection that `body`, which may block, does with as it likes.
+    /// Passes a connection to `body`, which may block.
     func connected<Result: Sendable>(
         receiveBuffer: Int? = nil, _ body: @escaping @Sendable (RawConnection) -> Result
     ) async throws -> Result {

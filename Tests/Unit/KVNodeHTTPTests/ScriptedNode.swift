@@ -4,7 +4,7 @@ import KVProtocols
 import KVReplication
 import Synchronization
 
-/// A node whose answers are scripted, and which remembers what it was asked.
+/// A node that returns scripted responses and records its requests.
 final class ScriptedNode: NodeService {
     let name = "worker1"
     var level: Int { script.withLock { $0.level } }
@@ -13,7 +13,7 @@ final class ScriptedNode: NodeService {
     struct Script: Sendable {
         var level = ClusterLevel.newest
         var outcome: Outcome = .absent
-        /// Outcomes that come before, one after the other.
+        /// Outcomes that are returned in order before `outcome`.
         var first: [Outcome] = []
         var leader: String? = "worker2"
         var localRecord: Record?
@@ -30,13 +30,13 @@ final class ScriptedNode: NodeService {
         var lists: [ListRequest] = []
         /// The value of every listed key; the key itself when `nil`.
         var listedValue: [UInt8]?
-        /// Where pages without an entry end, one after the other.
+        /// The keys at which successive empty pages end.
         var emptyPagesUpTo: [Key] = []
         var watches: [WatchRequest] = []
-        /// The indices in `news` that are offered to the watch's shortcut, and how many it has taken.
+        /// The indices in `news` that are offered to the watch's fast path, and how many it has taken.
         var offered: Set<Int> = []
         var taken = 0
-        /// What a watch tells before it ends.
+        /// The events that a watch delivers before it ends.
         var news: [WatchNews] = []
         var isHolding = false
         var held: [@Sendable () -> Void] = []
@@ -59,10 +59,10 @@ final class ScriptedNode: NodeService {
         if let answer { completion(answer) }
     }
 
-    /// Lets operations wait from now on.
+    /// Makes operations wait from now on.
     func holdAnswers() { script.withLock { $0.isHolding = true } }
 
-    /// Answers those that wait, and lets none wait any more.
+    /// Completes the waiting operations, and stops holding new ones.
     func releaseAnswers() {
         let held = script.withLock { script in
             script.isHolding = false
@@ -72,7 +72,7 @@ final class ScriptedNode: NodeService {
         for answer in held { answer() }
     }
 
-    /// Blocks until an operation was asked for.
+    /// Blocks until an operation has been requested.
     func whenAsked(_ body: () -> Void) {
         while operations.isEmpty { usleep(1_000) }
         body()

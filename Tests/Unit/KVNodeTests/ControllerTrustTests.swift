@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVNode
 
-/// Whose answers a node heeds.
+/// Which controllers' responses a node trusts.
 @Suite struct ControllerTrustTests {
     private func reply(
         _ verdict: HeartbeatReply.Verdict = .refused, cluster: UInt64 = 7, mapEpoch: UInt64? = 5
@@ -26,7 +26,7 @@ import Testing
         #expect(trust.objection(to: reply(mapEpoch: 4), cluster: 7, epoch: 5) == .outdated(4))
         #expect(trust.objection(to: reply(.newIdentity, mapEpoch: 0), cluster: 7, epoch: 5) == .outdated(0))
         #expect(trust.objection(to: reply(.welcome, mapEpoch: 4), cluster: 7, epoch: 5) == nil)
-        // One of the former release doesn't say.
+        // A controller of the previous release does not report its epoch.
         #expect(trust.objection(to: reply(mapEpoch: nil), cluster: 7, epoch: 5) == nil)
     }
 
@@ -37,7 +37,7 @@ import Testing
         #expect(!trust.isContested)
         trust.hear(1, now: 1_000)
         #expect(trust.objection(to: reply(.welcome), cluster: 7, epoch: 5) == .contested)
-        // The second one was stopped: five seconds after its last word the first one counts.
+        // The second controller was stopped. Five seconds after its last response, the first is trusted again.
         for now in stride(from: UInt64(1_500), to: 5_500, by: 500) {
             trust.hear(1, now: now)
             #expect(trust.isContested, "at \(now)")
@@ -48,7 +48,7 @@ import Testing
 
     @Test func `a node shows where its folder was found until the controller welcomes it`() {
         var position = StartPosition(found: 100)
-        // The start itself has written.
+        // Startup itself has written something.
         #expect(position.shown(101) == 100)
         #expect(position.shown(250) == 100)
         position.welcomed()

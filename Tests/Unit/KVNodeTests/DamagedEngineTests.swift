@@ -7,9 +7,9 @@ import Testing
 
 @testable import KVNode
 
-/// A node whose engine runs into damage when it stores something.
+/// A node whose backend finds corruption during a write.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct DamagedEngineTests {
-    /// Refuses every batch once it is damaged; what it has can be read.
+    /// Rejects every batch once it is corrupt. Its existing data stays readable.
     private final class Engine: StorageBackend {
         private let engine: any StorageBackend
         let isDamaged = Atomic<Bool>(false)
@@ -46,7 +46,7 @@ import Testing
         if case .written = try await put(name, at: node) { true } else { false }
     }
 
-    /// Starts `count` nodes, writes keys, and damages the first one's engine.
+    /// Starts `count` nodes, writes keys, and corrupts the first node's backend.
     private func damaged(_ count: Int) async throws -> (TestCluster, [TestCluster.Member]) {
         let cluster = try TestCluster(nodes: count, failAfter: 60_000, replaceAfter: 60_000)
         let engine = Mutex<Engine?>(nil)
@@ -70,7 +70,7 @@ import Testing
         return (cluster, members)
     }
 
-    /// The clean stop says that the engine lacks something.
+    /// The clean shutdown reports that the backend lacks some writes.
     private func end(_ cluster: TestCluster, _ members: [TestCluster.Member]) async throws {
         members[0].task.cancel()
         let error = await #expect(throws: StorageError.self) { try await members[0].task.value }
@@ -98,7 +98,7 @@ import Testing
         try await end(cluster, members)
     }
 
-    /// It would take what a recovery has forbidden.
+    /// Otherwise the node would accept messages that a recovery has forbidden.
     @Test func aNodeThatCannotReadItsFenceDoesNotStart() async throws {
         let cluster = try TestCluster(nodes: 1)
         func start() throws {

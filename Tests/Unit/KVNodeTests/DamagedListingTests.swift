@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVNode
 
-/// Listings that meet records which fail verification, and what other nodes make of it.
+/// Listings that encounter records that fail verification, and how other nodes react.
 @Suite(.serialized) struct DamagedListingTests {
     private static let text = "a value that lies there and is not read"
 
@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    /// Whether what the member would read of the key is what `flip` wrote.
+    /// Whether the member would read the key's value that `flip` wrote.
     private func isFlipped(_ cluster: TestCluster, _ member: TestCluster.Member, _ key: String) async -> Bool {
         guard await member.node.core.report()?.overlayBytes == 0 else { return false }
         let url = cluster.folder.appending(path: member.name).appending(path: key)
@@ -49,8 +49,8 @@ import Testing
         ListRequest(prefix: [], after: nil, limit: 1_000, values: true, localOnly: false)
     }
 
-    /// No replica is intact, so nothing can be repaired: the leader's page lacks the partition, which is no reason to
-    /// take another node for the leader.
+    /// No replica is intact, so nothing can be repaired. The leader's page lacks the partition, but that is not a
+    /// reason to assume that another node is the leader.
     @Test func `a leader that can't tell a damaged record is still believed to lead`() async throws {
         let cluster = try TestCluster(nodes: 4)
         let members = try await cluster.startSettled()
@@ -61,7 +61,8 @@ import Testing
         let holders = map.partitions[Int(partition.rawValue)].members.compactMap { map.node($0)?.name }
         let asker = try #require(members.first { !holders.contains($0.name) })
         let holding = members.filter { holders.contains($0.name) }
-        // A put is over when two of the three have it: with both of these damaged nobody could give it to the third.
+        // A put completes when two of the three replicas have it. If both were then corrupted, no replica could supply
+        // the third.
         for member in holding { try await awaitInBackend(cluster, member, "key") }
         for attempt in 1... {
             for member in holding {
@@ -71,11 +72,13 @@ import Testing
             let first = await asker.node.core.report()?.leaders[Int(partition.rawValue)]
             let (believed, page) = try await listWatching(asker.node, partition)
             let after = await ballots(members, of: partition)
-            // A leader that looks at its records before the last is damaged repairs the others with it.
+            // A leader that checks its records before the last replica is corrupted repairs the other replicas from
+            // that one.
             var isDamaged = true
             for member in holding { if await !isFlipped(cluster, member, "key") { isDamaged = false } }
             guard isDamaged || attempt == 20 else { continue }
-            // On a busy machine another node may be elected meanwhile: what is believed then says nothing.
+            // On a busy machine, another node may be elected during the listing. The believed leader then proves
+            // nothing.
             guard before == after && before.count == 1 && first == before.keys.first || attempt == 20 else { continue }
             #expect(page.incomplete == [partition])
             #expect(believed == Set(before.keys), "led by \(before), then by \(after)")
@@ -84,7 +87,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// The nodes that lead the partition, as they say.
+    /// The nodes that claim to lead the partition.
     private func ballots(_ members: [TestCluster.Member], of partition: PartitionID) async -> [NodeID: Ballot] {
         var ballots: [NodeID: Ballot] = [:]
         for member in members {
@@ -95,7 +98,7 @@ import Testing
         return ballots
     }
 
-    /// A page, and all that the node takes for the leader until it is there.
+    /// A page, and every node that this node believes to be the leader until the page arrives.
     private func listWatching(
         _ node: Node, _ partition: PartitionID
     ) async throws -> (believed: Set<NodeID>, page: ListReply) {

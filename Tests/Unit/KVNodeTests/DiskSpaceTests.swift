@@ -158,7 +158,7 @@ import Testing
         return node
     }
 
-    /// Whether the node takes the message from its leader.
+    /// Whether the node accepts the message from its leader.
     private func takes(_ message: Message, _ node: SteppedCore, runsJournal: Bool = true) throws -> Bool {
         let epoch = try #require(node.core.replicas[SteppedCore.partition]).machine.state.membership.epoch
         let header = Header(epoch: epoch, ballot: Ballot(counter: 4, node: NodeID(2)), purgeEpoch: 0)
@@ -192,7 +192,7 @@ import Testing
         #expect(try takes(accept("b", bytes: 400 << 10), node, runsJournal: false))
         let next = try accept("c", bytes: 400 << 10)
         #expect(try [takes(next, node, runsJournal: false), takes(accept("d", bytes: nil), node)] == [false, true])
-        // The journal has written the first value, so a real disk's figures would include it.
+        // The journal has written the first value, so a real disk's statistics would include it.
         #expect(try takes(next, node))
     }
 
@@ -220,7 +220,7 @@ import Testing
         #expect(node.storage.freeSpace.map { $0.journalBytesForValues >> 20 } == 39)
     }
 
-    /// The reserve offers 56 MiB less a header to values, so six values of 8 MiB fit and seven do not.
+    /// The reserve offers values 56 MiB minus a header, so six values of 8 MiB fit and seven do not.
     @Test(arguments: [1, 2] as [UInt32]) func `the reserve goes to begun transactions first`(leader: UInt32) throws {
         let node = try fullFollower()
         node.core.turn([.peer(.disconnected(NodeID(3)))])

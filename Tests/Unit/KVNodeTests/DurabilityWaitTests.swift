@@ -21,7 +21,7 @@ import Testing
         let all = Mutex<[Bool]>([])
     }
 
-    /// Keeps the texts.
+    /// Collects the log messages.
     private struct Lines: LogHandler {
         final class Kept: Sendable {
             let all = Mutex<[String]>([])
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    /// Nothing becomes durable in there: the core is not told what the journal did, unless the test does.
+    /// Nothing becomes durable in `body`, because the core gets the journal's results only if the test passes them on.
     private func withCore(
         logger: Logger = Logger(label: "a") { _ in SwiftLogNoOpLogHandler() },
         _ body: (NodeCore, NodeStorage) async throws -> Void

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVNode
 
-/// What would rest for an hour ends at once, or the time limit fails the test.
+/// An hour-long pause must end immediately, or the time limit fails the test.
 @Suite(.timeLimit(.minutes(1))) struct HeartbeatPauseTests {
     private static let hour: Int64 = 3_600_000
 

@@ -3,7 +3,7 @@ import Testing
 @testable import KVNode
 
 @Suite struct JournalWatchTests {
-    /// Looks every 50 ms until `end`; what was found, and when.
+    /// Polls every 50 ms until `end`, and returns the findings with their times.
     private func look(
         _ watch: inout JournalWatch, from start: UInt64, to end: UInt64, appended: UInt64, durable: UInt64
     ) -> [(UInt64, JournalWatch.Finding)] {
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    /// It was the process that stood still.
+    /// The process itself was paused, not the disk.
     @Test func whoWasHeldUpItselfAccusesNoDisk() {
         var watch = JournalWatch()
         _ = look(&watch, from: 0, to: 500, appended: 2, durable: 1)

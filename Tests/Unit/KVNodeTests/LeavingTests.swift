@@ -7,9 +7,9 @@ import Testing
 
 @testable import KVNode
 
-/// Nodes that are told to stop while clients work.
+/// Nodes that shut down while clients are working.
 @Suite(.serialized) struct LeavingTests {
-    /// The answers to clients that increment one key each.
+    /// The responses to clients that increment one key each.
     private final class Tally: Sendable {
         struct Counts: Sendable {
             var done = 0
@@ -17,7 +17,7 @@ import Testing
         }
 
         let counts = Mutex(Counts())
-        /// The nodes that clients can ask at the moment.
+        /// The nodes that clients can currently use.
         let nodes: Mutex<[Node]>
 
         init(_ nodes: [Node]) { self.nodes = Mutex(nodes) }
@@ -37,7 +37,7 @@ import Testing
                 done += 1
                 tally.counts.withLock { $0.done += 1 }
             case .unknown: tally.counts.withLock { $0.unknown += 1 }
-            default: break  // refused: nothing was written, and the next node is asked
+            default: break  // rejected: nothing was written, so the next node is tried
             }
         }
         return done
@@ -51,7 +51,8 @@ import Testing
         let clients = keys.map { key in Task { await count(key, tally) } }
         for index in members.indices {
             let member = members[index]
-            // The node stops like a server: clients are served until others lead, and then ask elsewhere.
+            // The node stops like a server: it serves clients until other nodes are the leaders, and the clients then
+            // go elsewhere.
             await member.node.leave()
             #expect(await member.node.status().leading == 0)
             #expect(await member.node.status().isReady == false)
@@ -83,7 +84,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// There is nobody to hand over to, and nobody who could come back.
+    /// There is no node to transfer leadership to, and none that could come back.
     @Test func aNodeAloneStopsAtOnce() async throws {
         let cluster = try TestCluster(nodes: 1)
         let members = try cluster.startAll()

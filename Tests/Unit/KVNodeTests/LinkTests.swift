@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVNode
 
-/// Nodes of which some can't connect to others.
+/// Clusters in which some nodes cannot connect to others.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct LinkTests {
     private typealias Cut = TestCluster.Cut
 
@@ -19,7 +19,7 @@ import Testing
         return false
     }
 
-    /// The port between nodes is closed on one machine, or in both directions.
+    /// The peer port is blocked on one machine, or in both directions.
     @Test(arguments: [false, true]) func aNodeThatCanTalkToNobodyIsNotReady(isCutBothWays: Bool) async throws {
         let inwards = [Cut(from: 0, to: 2), Cut(from: 1, to: 2)]
         let outwards = [Cut(from: 2, to: 0), Cut(from: 2, to: 1)]
@@ -36,7 +36,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// Two of three can't talk to each other: the third sends on what one of them asks of the other.
+    /// Two of three nodes cannot reach each other, so the third forwards requests between them.
     @Test func aLeaderBehindACutIsAskedOverAnotherNode() async throws {
         let cluster = try TestCluster(nodes: 3, cuts: [Cut(from: 0, to: 2), Cut(from: 2, to: 0)])
         let members = try cluster.startAll()

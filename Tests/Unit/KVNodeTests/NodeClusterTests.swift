@@ -41,7 +41,7 @@ import Testing
             ListRequest(prefix: Array("key".utf8), after: nil, limit: 1_000, values: true, localOnly: false))
         #expect(list.entries.map(\.key.description) == (0..<40).map { "key\($0)" }.sorted())
         #expect(list.incomplete.isEmpty)
-        // Amid an election nobody leads, or two think so.
+        // During an election there is no leader, or two nodes believe that they are the leader.
         try await eventually("one of three replicas leads") {
             let replicas = await members[1].node.replicas(of: try Key("key7")).replicas
             return replicas.count == 3 && replicas.filter(\.isLeader).count == 1
@@ -55,7 +55,7 @@ import Testing
         let key = try Key("traced")
         let put = Operation.put(key, value: [1], expiresAt: 0, .none)
         var (asked, found): (Node, WritePath?) = (members[0].node, nil)
-        // Leads go to preferred members while a cluster is young.
+        // In a new cluster, leadership is still moving to the preferred members.
         try await eventually("the leader is asked") {
             let leader = await asked.execute(put, timeoutMilliseconds: 10_000).leader
             asked = members.first { $0.name == leader }?.node ?? asked
@@ -100,7 +100,7 @@ import Testing
             let answer = try await put(members[index % 4].node, "key\(index)", value)
             #expect(isWritten(answer), "\(answer.outcome)")
         }
-        // Each value goes to two members, to one of them perhaps only when it is connected.
+        // Each value goes to two members, though one of them may get it only once it is connected.
         for name in ["peer_sent_bytes", "peer_received_bytes"] {
             try await eventually("\(name) counts every value twice") {
                 var bytes: UInt64 = 0
@@ -126,7 +126,7 @@ import Testing
         try await cluster.end(Array(members.dropFirst()))
     }
 
-    /// Whether or not its first records have reached the disk: the next process finds the folder as it should be.
+    /// Whether or not its first records have reached the disk, the next process finds a valid directory.
     @Test func aNodeThatIsToldToStopWhileItStartsStopsCleanly() async throws {
         let cluster = try TestCluster()
         for _ in 0..<5 { try await cluster.stop(try cluster.start(0)) }
@@ -187,7 +187,7 @@ import Testing
         for member in members {
             for index in 0..<40 { #expect(try await get(member.node, "key\(index)") == "after") }
         }
-        // Leaders have changed behind the backs of those that hold no replica: they must find them all the same.
+        // Leaders have changed without notice to the nodes that hold no replica, which must still find them.
         for member in members {
             let list = await member.node.list(
                 ListRequest(prefix: [], after: nil, limit: 1_000, values: false, localOnly: false))
@@ -259,7 +259,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// Found by the test above on a slow machine: a node that was never met did not count as lost.
+    /// A node that was never connected must count as down. The test above revealed this case on a slow machine.
     @Test func aNodeThatWasDownBeforeThisOneStartedIsNotCountedOn() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()

@@ -20,7 +20,7 @@ import Testing
         func send(_ messages: [PeerMessage], to node: NodeID) {}
     }
 
-    /// Peers that promise and confirm everything, but don't tell their versions; node 3 holds records that no other
+    /// Peers that promise and confirm everything, but do not report their versions. Node 3 holds records that no other
     /// node has.
     private final class Yielding: PeerLinks {
         private struct State {
@@ -36,7 +36,7 @@ import Testing
             return digest
         }()
 
-        /// The partitions in which node 3 was asked what it holds.
+        /// The partitions in which node 3 was queried for its records.
         var recentQuestions: Set<PartitionID> { state.withLock { $0.recentQuestions } }
 
         /// The outcomes that were sent to peers for their operations, by number.
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    /// What the storage's threads tell, until the test takes it.
+    /// Buffers the events from the storage's threads until the test takes them.
     private final class Events: Sendable {
         private let waiting = Mutex<[StorageEvent]>([])
 
@@ -91,7 +91,7 @@ import Testing
         let folder = try DataFolder(path: place.path, backendType: "file")
         let backend = try FileBackend.factory.open(BackendContext(path: place.path, partitions: partitions))
         let events = Events()
-        // Nothing is flushed: all that was staged stays in the journal.
+        // Nothing is flushed, so all staged changes stay in the journal.
         let storage = try NodeStorage(
             folder: folder, backend: backend, partitions: partitions,
             settings: NodeStorage.Settings(
@@ -119,7 +119,8 @@ import Testing
             key: key, version: Version(ballot: Ballot(counter: 4, node: NodeID(2)), sequence: 1), value: value)
     }
 
-    /// All at once they would take memory for every partition of a large node, and the queues in which clients wait.
+    /// Repairing all partitions concurrently would use memory for every partition of a large node, and fill the queues
+    /// in which clients wait.
     @Test func membersAreBroughtUpToDateInAFewPartitionsAtATime() throws {
         let (links, partitions) = (Yielding(), 2 * RepairLimiter.maximumRepairs)
         try withCore(links: links, partitions: partitions) { core, _, events in
@@ -134,7 +135,7 @@ import Testing
             let start = core.context.now
             turn { core.context.now < start + 200 }
             #expect(links.recentQuestions.count == RepairLimiter.maximumRepairs)
-            // Node 3 is silent: those that wait for it give way.
+            // Node 3 does not respond, so the repairs that wait for it yield to other partitions.
             turn { links.recentQuestions.count < partitions && core.context.now < start + 30_000 }
             #expect(links.recentQuestions.count == partitions)
         }
@@ -266,7 +267,7 @@ import Testing
         }
     }
 
-    /// Under its old number a node that has wiped would have forgotten what it promised.
+    /// Under its old ID, a node that has wiped its data would have forgotten its promises.
     @Test func aNewIdentityIsInTheJournalBeforeWhatItWipes() throws {
         try withCore { core, folder, events in
             for index in 0..<Self.partitions {

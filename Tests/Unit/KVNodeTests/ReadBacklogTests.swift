@@ -5,7 +5,7 @@ import Testing
 @testable import KVNode
 @testable import KVStorage
 
-/// Whom a node rejects while its reader threads are more than two seconds behind.
+/// Which requests a node rejects while its reader threads are more than two seconds behind.
 @Suite struct ReadBacklogTests {
     private let node: SteppedCore
 

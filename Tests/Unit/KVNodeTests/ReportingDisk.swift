@@ -7,7 +7,7 @@ final class ReportingDisk: StorageDisk {
     private let disk = SystemDisk()
     private let reported = Mutex<DiskRoom?>(nil)
 
-    /// `nil` reports the real figures again.
+    /// `nil` reports the real values again.
     func report(_ room: DiskRoom?) { reported.withLock { $0 = room } }
 
     func room(in folder: String) throws(StorageError) -> DiskRoom {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVNode
 
-/// The cluster map as a node keeps it.
+/// The cluster map as a node stores it.
 @Suite struct SavedMapTests {
     @Test(arguments: [1, 64, 16_384]) func `a map of any size is kept, replaced and forgotten`(partitions: Int) throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "kv-map-\(UUID().uuidString)")
@@ -27,7 +27,7 @@ import Testing
         #expect(throws: StorageError.self) { try storage.savedMap(partitions: partitions + 1) }
         storage.forgetMap()
         #expect(try storage.savedMap(partitions: partitions) == nil)
-        // The backend takes all of it: no value is beyond what it must be able to store.
+        // The backend accepts the whole map, because no value exceeds the size that a backend must support.
         try storage.saveMap(Self.map(partitions, epoch: 4))
         try storage.stop()
     }

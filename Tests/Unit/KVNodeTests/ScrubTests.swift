@@ -41,7 +41,8 @@ import Testing
         await member.node.status().counters.first { $0.name == name }?.value ?? 0
     }
 
-    /// A member that leads the key or follows, as soon as one reports that it leads: during an election none does.
+    /// The key's leader or one of its followers. Waits until a member reports that it is the leader, which none does
+    /// during an election.
     private func member(
         of key: String, leads: Bool, among members: [TestCluster.Member]
     ) async throws -> TestCluster.Member {
@@ -103,7 +104,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// Nothing scrubs here: a listing is the first to see it, as it reads the values.
+    /// There is no scrub here, so a listing is the first to find the corruption, as it reads the values.
     @Test func `a listing does not leave out what is damaged`() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
@@ -115,10 +116,11 @@ import Testing
                 }
             }
         }
-        // Amid an election another one may read the page, and nobody what is damaged: then once more.
+        // During an election another node may read the page, so that the corrupt record is not read. The listing is
+        // then repeated.
         try await eventually("a leader's damaged record is replaced because of a listing") {
             let leader = try await member(of: "key3", leads: true, among: members)
-            // The file is there before the overlay lets go of the record.
+            // The file exists before the overlay releases the record.
             try await eventually("\(leader.name) reads from its backend") {
                 await leader.node.core.report()?.overlayBytes == 0
             }

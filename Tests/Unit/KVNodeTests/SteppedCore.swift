@@ -19,7 +19,7 @@ final class SteppedCore {
 
     private final class Shared: Sendable {
         let milliseconds = Atomic<UInt64>(1_000)
-        /// What each reading of the clock adds to it.
+        /// The amount by which each reading advances the clock.
         let step = Atomic<UInt64>(0)
         let events = Mutex<[StorageEvent]>([])
     }

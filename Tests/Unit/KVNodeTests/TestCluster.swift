@@ -36,7 +36,7 @@ final class TestCluster: Sendable {
     /// An fsync on a busy machine can take a second, and a leader that is deposed reports unknown outcomes.
     private let electionTimeout: UInt64
 
-    /// One node can't connect to another.
+    /// A link on which one node cannot connect to another.
     struct Cut: Hashable, Sendable {
         var from: Int
         var to: Int
@@ -66,7 +66,7 @@ final class TestCluster: Sendable {
         controllerTask = Task { await controller.run() }
     }
 
-    /// - Parameter wrap: puts something in front of the node's engine.
+    /// - Parameter wrap: wraps the node's backend.
     func start(_ index: Int, wrap: (any StorageBackend) -> any StorageBackend = { $0 }) throws -> Member {
         let name = "worker\(index + 1)"
         let path = folder.appending(path: name).path
@@ -155,7 +155,7 @@ final class TestCluster: Sendable {
 /// Heartbeats without HTTP.
 struct DirectLink: ControllerLink {
     let controller: Controller
-    /// Nodes that this one looks for where nobody listens.
+    /// The nodes for which this node gets an address without a listener.
     var missing: [String] = []
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {

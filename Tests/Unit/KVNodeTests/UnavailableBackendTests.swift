@@ -62,7 +62,7 @@ private final class RemoteBackend: StorageBackend {
             node.run(for: 500)
             #expect(isQuarantined() == false)
             let digest = node.storage.digest(of: partition)
-            // This also forgets the cached versions, so that the next round has to ask the backend.
+            // This also drops the cached versions, so that the next round has to read the backend.
             try node.storage.recomputeDigest(of: partition)
             #expect(node.storage.digest(of: partition) == digest)
         }

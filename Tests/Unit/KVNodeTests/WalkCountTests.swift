@@ -24,7 +24,7 @@ import Testing
         #expect(keys(count, 9) == 10, "the page is behind it, the next one not read yet")
         count.read(page(10..<20), after: key(9))
         #expect(keys(count, 9) == 10)
-        // Only half of a page was dealt with: it goes on from there.
+        // Only half of a page was processed, so the count continues from there.
         #expect(keys(count, 14) == 15)
         count.read(page(15..<22, isLast: true), after: key(14))
         #expect(keys(count, 14) == 15)

@@ -46,7 +46,7 @@ import Testing
         #expect(world.delivered > 100)
         for client in world.clients.values {
             #expect(world.isCurrent(client), "\(client.id)")
-            // Each partition's first position can cause one.
+            // Each partition's first position can cause a reset.
             #expect(mayLose || client.resets <= client.scope.partitions(of: 4).count)
             world.close(client)
         }

@@ -9,9 +9,9 @@ import Testing
 
 @testable import KVNode
 
-/// Watching a cluster through a node that leads only some of it.
+/// Watches a cluster through a node that leads only some of its partitions.
 @Suite(.serialized) struct WatchingTests {
-    /// What one listener has heard.
+    /// The events that one listener has received.
     private final class Listener: Sendable {
         struct Heard {
             var changes: [ChosenChange] = []
@@ -110,7 +110,7 @@ import Testing
         let cursor = try #require(first.heard.withLock { $0.cursor })
         #expect(WatchCursor(bytes: cursor.bytes) == cursor)
 
-        // Some of what nobody listens to is led by one that then stops.
+        // Some of the changes that no listener is watching go through a leader that then stops.
         for index in 0..<20 { try await put(members[0].node, "key\(index)", "second") }
         try await cluster.stop(members.removeFirst())
         for index in 20..<40 { try await put(members[0].node, "key\(index)", index % 2 == 0 ? "second" : nil) }
@@ -149,8 +149,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    /// An expired value that nobody reads would occupy disk space for ever, and watchers would never learn that it has
-    /// expired.
+    /// An expired value that is never read would occupy disk space forever, and watchers would never see it expire.
     @Test func aValueWhoseTimeIsOverGoesWithoutBeingRead() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()

@@ -67,7 +67,7 @@ func copies(from old: [[NodeID]], to new: [[NodeID]]) -> Int {
         #expect(spread(loads(after, all)) <= 1)
         #expect(spread(leads(after, all)) <= 1)
         for members in after { #expect(Set(members).count == 3) }
-        // What the fullest have too much, or the emptiest too little: fewer copies can't be enough.
+        // The surplus of the fullest nodes, or the shortfall of the emptiest, is a lower bound on the replicas to copy.
         let (low, rest) = (64 * 3 / all.count, 64 * 3 % all.count)
         let old = loads(before, all).sorted(by: >)
         let missing = old.enumerated().reduce(0) { $0 + max(0, (($1.offset < rest) ? low + 1 : low) - $1.element) }

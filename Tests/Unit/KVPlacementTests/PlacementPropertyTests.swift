@@ -2,15 +2,15 @@ import KVPlacement
 import KVProtocols
 import Testing
 
-/// What holds for any cluster, over random ones: sizes, zones, weights, joins, drains and losses. Each case is named by
-/// its seed.
+/// Properties that hold for any cluster, checked on random sizes, zones, weights, joins, drains and failures. Each case
+/// is named by its seed.
 @Suite struct PlacementPropertyTests {
     struct Case {
         var nodes: [PlacementNode]
         var replicas: Int
         var before: [[NodeID]]
 
-        /// Some nodes that make a map, then newcomers and leavers; the zones stay.
+        /// Some nodes form a map, and then nodes join and leave. The zones stay the same.
         init(seed: Int, hasZones: Bool, hasWeights: Bool) {
             var random = Random(state: UInt64(seed) &* 0x9E37_79B9_7F4A_7C15 &+ 1)
             for _ in 0..<8 { _ = random.next(below: 2) }
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    /// Whether one of the first node's may go to the second for the good of both, by their weights.
+    /// Whether moving a replica from the first node to the second improves the balance of both, by their weights.
     private func evensOut(_ counts: [Int], _ nodes: [PlacementNode], _ old: Int, _ new: Int) -> Bool {
         (2 * counts[new] + 1) * nodes[old].weight < (2 * counts[old] - 1) * nodes[new].weight
     }
@@ -88,7 +88,7 @@ import Testing
 
     @Test(arguments: 1...40)
     func noNodeBothGivesAndGets(seed: Int) {
-        // Without zones: what the emptier ones lack is copied, and nothing else.
+        // Without zones, only the replicas that the emptier nodes lack are copied.
         let it = Case(seed: seed, hasZones: false, hasWeights: seed % 2 == 0)
         let repaired = Assignment.repaired(it.before, nodes: it.nodes, replicas: it.replicas)
         let lost = it.before.joined().count { member in it.nodes.contains { $0.id == member && !$0.keeps } }
@@ -96,7 +96,7 @@ import Testing
         let after = Assignment.balanced(repaired, nodes: it.nodes, replicas: it.replicas)
         let gained = zip(loads(repaired, it.nodes), loads(after, it.nodes)).reduce(0) { $0 + max(0, $1.1 - $1.0) }
         let copied = copies(from: repaired, to: after)
-        // A heavy node that is in every set of a full one gets its share from a third.
+        // A heavy node that is in every replica set of a full node gets its share from a third node.
         if seed % 2 == 1 { #expect(copied == gained) } else { #expect(copied <= gained + gained / 8 + 1) }
     }
 
@@ -124,7 +124,8 @@ import Testing
     }
 
     @Test func theSameClusterGetsTheSameMapInEveryProcess() {
-        // Sets and dictionaries have another order in each process: a result that depended on it would differ here.
+        // Sets and dictionaries have a different order in each process, so a result that depended on it would differ
+        // here.
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for seed in 1...60 {
             for member in Case(seed: seed, hasZones: seed % 2 == 0, hasWeights: seed % 3 == 0).after().joined() {

@@ -41,7 +41,7 @@ import Testing
         #expect(next.previous == [NodeID(1), NodeID(2)] && next.previousQuorum == .recovery)
         #expect(next.quorum == ReplicationPolicy.standard.quorum)
         #expect(next.joined.allSatisfy { $0.epoch == 1 })
-        // One copy may hold what was chosen, so all of them are needed.
+        // A single replica may hold a chosen record, so all of them are needed.
         #expect(!next.isReadQuorum([NodeID(1), NodeID(3)], policy: .standard))
     }
 

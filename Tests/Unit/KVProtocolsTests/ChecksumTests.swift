@@ -2,7 +2,7 @@
 import Testing
 
 @Suite struct ChecksumTests {
-    /// Bit by bit, as the polynomial says: slow and obviously right.
+    /// Computes the checksum bit by bit from the polynomial, which is slow but obviously correct.
     private static func reference(_ bytes: some Sequence<UInt8>) -> UInt32 {
         var crc: UInt32 = 0xFFFF_FFFF
         for byte in bytes {
@@ -20,7 +20,7 @@ import Testing
         }
     }()
 
-    /// Around the lengths at which the work is cut into lanes or folded, and several times those.
+    /// Covers the lengths around which the work is split into lanes or folded, and multiples of those.
     @Test("any length gives the checksum of the definition, from any address")
     func lengths() {
         for length in [

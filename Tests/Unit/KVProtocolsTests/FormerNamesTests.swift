@@ -1,7 +1,7 @@
 import KVProtocols
 import Testing
 
-/// Programs that were written for an earlier release still compile, and mean the same.
+/// Code that was written for an earlier release still compiles, with the same meaning.
 @Suite struct FormerNamesTests {
     @Test func `a membership was called configuration`() {
         let program: any Program = MembershipProgram()
@@ -10,7 +10,7 @@ import Testing
     }
 }
 
-/// Called through this, deprecated names are no warning here.
+/// Calling deprecated names through this protocol avoids warnings.
 private protocol Program {
     func run() -> Bool
 }

@@ -3,10 +3,10 @@ import KVTestSupport
 import KVProtocols
 import Testing
 
-/// Checks that documents exchanged by nodes and controllers of released programs are read, and written again with the
-/// same members: see `Tests/Releases/README.md`. The order of members is not fixed, as in those programs.
+/// Checks that the documents exchanged by the nodes and controllers of released versions are read, and written again
+/// with the same fields. See `Tests/Releases/README.md`. As in those versions, the order of fields is not fixed.
 @Suite struct GoldenDocumentTests {
-    /// A JSON document that can be compared. Numbers are whole.
+    /// A JSON document that can be compared. Numbers are integers.
     private enum Tree: Hashable, Decodable {
         case null
         case boolean(Bool)

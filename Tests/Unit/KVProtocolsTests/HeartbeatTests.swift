@@ -2,7 +2,7 @@ import Foundation
 import KVProtocols
 import Testing
 
-/// A member that the JSON form left out would never arrive, and nobody would miss it.
+/// A field that the JSON encoding omitted would never arrive, and nothing else would detect that.
 @Suite struct HeartbeatTests {
     private let ledger = TokenLedger(
         tokens: [.init(name: "a", sha256: "b", rights: "read", prefix: "c")], revoked: ["d"])

@@ -4,7 +4,8 @@ import Testing
 @Suite struct KeyTests {
     @Test("slots are those of Redis Cluster")
     func slots() throws {
-        // CRC16 of "123456789" is 0x31C3 in the Redis Cluster specification; the others are answers of CLUSTER KEYSLOT.
+        // CRC16 of "123456789" is 0x31C3 in the Redis Cluster specification. The other values come from
+        // `CLUSTER KEYSLOT`.
         #expect(Slot(of: try Key("123456789")).rawValue == 0x31C3)
         #expect(Slot(of: try Key("foo")).rawValue == 12182)
         #expect(Slot(of: try Key("bar")).rawValue == 5061)
@@ -18,7 +19,7 @@ import Testing
         #expect(try slot("{user1000}.following") == slot("{user1000}.followers"))
         #expect(try slot("foo{{bar}}zap") == slot("{bar"))
         #expect(try slot("foo{bar}{zap}") == slot("bar"))
-        // An empty tag or one that doesn't end is none: the whole key counts, braces included.
+        // An empty or unterminated tag is not a tag, so the whole key is hashed, including braces.
         #expect(try slot("foo{}{bar}") != slot("bar"))
         #expect(try slot("foo{}{bar}") != slot("foo{}{baz}"))
         #expect(try slot("foo{bar") != slot("bar"))

@@ -1,7 +1,7 @@
 import KVProtocols
 import Testing
 
-/// What becomes of a move whose new replicas run out of space.
+/// How a move ends when its new replicas run out of space.
 @Suite struct NewcomerTests {
     private func ids(_ numbers: UInt32...) -> [NodeID] { numbers.map { NodeID($0) } }
 

@@ -52,7 +52,7 @@ import Testing
         let back = try #require(moving.moving(to: nodes(1, 2, 3)))
         #expect(back.epoch == 3 && !back.isJoint && back.members == nodes(1, 2, 3))
         #expect(moving.moving(to: nodes(1, 2, 4)) == nil)
-        // Node 4 was dropped and comes back: whatever it kept is from another stay.
+        // Node 4 was dropped and comes back. Any data that it kept is from an earlier membership.
         let again = try #require(other.moving(to: nodes(1, 2, 4)))
         #expect(again.joinEpoch(of: NodeID(4)) == 4)
     }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVRedisExecutor
 
-/// What clients are told when a request cannot be served.
+/// The errors that clients get when a request cannot be served.
 @Suite struct FailureTests {
     private let partition = FakePartition()
 
@@ -27,7 +27,7 @@ import Testing
         partition.run(for: FakeListener.timeout * 7 / 8 - 20)
         #expect(result.text == nil)
         partition.run(for: 40)
-        // A further attempt would not be answered in time.
+        // A further attempt would not get a response in time.
         listener.fate = .delayed
         partition.run(for: FakeListener.timeout)
         #expect(result.text == "unavailable")

@@ -22,7 +22,7 @@ final class FakeListener: ClientHost {
     }
 
     final class Result {
-        /// The replies, with spaces for line ends, or the failure. `nil` while the client waits.
+        /// The replies, with spaces for line breaks, or the failure. `nil` while the client waits.
         var text: String?
         var handle: DatabaseClient.Handle?
 
@@ -31,7 +31,7 @@ final class FakeListener: ClientHost {
 
     static let timeout: UInt64 = 500
 
-    /// The fates of the next batches, and then of all others.
+    /// The fates of the next batches, and then of all later ones.
     var nextFates: [Fate] = []
     var fate = Fate.delivered
     var nextPartFates: [Fate] = []

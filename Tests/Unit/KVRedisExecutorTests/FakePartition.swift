@@ -98,7 +98,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
         records[key] = Record(key: key, version: version, value: value, expiresAt: expiresAt)
     }
 
-    /// Deletes those of the records that have expired, as the leader does when it reads them.
+    /// Deletes those of the given records that have expired, as the leader does when it reads them.
     func expire(_ keys: some Sequence<Key>, at wall: UInt64) {
         for key in keys {
             guard let record = records[key], (1...wall).contains(record.expiresAt) else { continue }

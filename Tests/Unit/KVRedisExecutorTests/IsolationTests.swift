@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVRedisExecutor
 
-/// One client's conflicts and slow commands do not fail those of others.
+/// One client's conflicts and slow commands do not fail the commands of other clients.
 @Suite struct IsolationTests {
     private static let reader = ClientIdentity(token: "reader", connection: 1)
 

@@ -13,7 +13,7 @@ import Testing
             messages.append("\(channel.text.replacing("__keyevent@", with: "")) \(message.text)")
         }
 
-        /// It stays subscribed, which shows what a client that reconnects immediately would get.
+        /// It stays subscribed, which shows the events that a client would get if it reconnected immediately.
         func disconnectAfterLostEvents() { messages.append("disconnected") }
     }
 
@@ -217,7 +217,7 @@ import Testing
         #expect(try PollReply(decoding: response).events == (hasGap ? [.gap] : []))
     }
 
-    /// Together the events exceed what a session may hold.
+    /// Together the events exceed a session's limit.
     @Test func aBurstWaitsForASlowListener() {
         let (listeners, key) = (Listeners(seed: 1, now: 0), Bytes(repeating: 107, count: 60 << 10))
         listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)

@@ -186,7 +186,7 @@ import Testing
         #expect(completion == .responses([.reply(Array(reply.utf8))]))
     }
 
-    // MARK: Damaged parts
+    // MARK: Corrupt parts
 
     @Test func aPartThatOnlyTheReplicaLacksIsRepaired() {
         _ = start(command, runFor: Self.firstStep - 1)

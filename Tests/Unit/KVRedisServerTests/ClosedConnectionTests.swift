@@ -12,7 +12,7 @@ import Testing
         "*\(arguments.count)\r\n" + arguments.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
     }
 
-    /// Answers batches until none is left, and returns their requests.
+    /// Responds to batches until none is left, and returns their requests.
     private func serve(_ fixture: ListenerFixture) -> [Request] {
         var requests: [Request] = []
         while true {

@@ -3,7 +3,7 @@ import NIOEmbedded
 import Testing
 
 @Suite struct IntrospectionTests {
-    /// Runs a command that the leader answers after this many milliseconds.
+    /// Runs a command to which the leader responds after this many milliseconds.
     private func run(_ command: String, on channel: EmbeddedChannel, taking time: Int64, in fixture: ListenerFixture)
         throws
     {

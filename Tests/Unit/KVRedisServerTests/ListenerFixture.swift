@@ -13,7 +13,7 @@ import Synchronization
 
 /// Listeners of one node with the tokens `reader`, `other` and `writer`, on an embedded loop.
 final class ListenerFixture {
-    /// Holds each call until the test ends it.
+    /// Holds each call until the test completes it.
     final class Gateway: ApplicationGateway {
         struct Call {
             let message: [UInt8]

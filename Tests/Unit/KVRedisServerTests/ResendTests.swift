@@ -5,7 +5,7 @@ import Testing
 @testable import KVRedisServer
 
 @Suite struct ResendTests {
-    /// A leader on a full disk runs each resent batch before it rejects it, and meanwhile reports that it is working.
+    /// A leader on a full disk runs each resent batch before it rejects it, and reports progress while it does so.
     private func rejectResends(_ fixture: ListenerFixture, milliseconds: Int) throws {
         for _ in 0..<milliseconds / 20 {
             fixture.run(for: 20)

@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    /// Answers the batches in flight, and returns their commands and topics.
+    /// Responds to the batches in flight, and returns their commands and topics.
     private func answer(_ fixture: ListenerFixture) -> [String] {
         let calls = fixture.node.take(polls: false)
         for call in calls { call.answer(":1\r\n") }

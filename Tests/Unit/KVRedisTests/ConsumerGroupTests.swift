@@ -118,7 +118,7 @@ import Testing
         #expect(try redis.commit { try TreeCollection.open([0x78], as: .stream, $0)?.metadata.count } == 16)
         redis.level = 9
         redis.expectTranscript("xgroup create x g 2\nxadd x 4 f v")
-        // A new leader may not have heard of the level yet.
+        // A new leader may not know the cluster level yet.
         redis.level = 8
         redis.expectTranscript("xadd x 5 f v\nxreadgroup group g a count 1 streams x > => [[x [[3-0 [f v]]]]]")
         #expect(field("entries-added", of: redis("xinfo", "stream", "x")) == ":4")

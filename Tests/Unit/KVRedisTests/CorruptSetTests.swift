@@ -1,7 +1,7 @@
 import KVRedisCommands
 import Testing
 
-/// The tree checks its own structure, but not what sorted sets and streams keep in it.
+/// The tree checks its own structure, but not the data that sorted sets and streams keep in it.
 @Suite struct CorruptSetTests {
     @Test(arguments: [
         (

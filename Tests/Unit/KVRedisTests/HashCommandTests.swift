@@ -9,7 +9,7 @@ struct HashCommandTests {
         run("HSET h c text a 1 b 2.5")
     }
 
-    /// The reply in RESP3, with spaces for line ends and without the lengths of strings.
+    /// The reply in RESP3, with spaces for line breaks and without the lengths of strings.
     @discardableResult
     private func run(_ line: String) -> String {
         database.run(line.split(separator: " ").map { Array($0.utf8) }).encoded(as: .resp3).text

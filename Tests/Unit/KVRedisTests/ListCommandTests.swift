@@ -10,7 +10,7 @@ struct ListCommandTests {
         run("HSET hash f v")
     }
 
-    /// The reply in RESP2, with spaces for line ends and without the lengths of strings.
+    /// The reply in RESP2, with spaces for line breaks and without the lengths of strings.
     @discardableResult
     private func run(_ line: String) -> String {
         database.run(line.split(separator: " ").map { Array($0.utf8) }).encoded(as: .resp2).text

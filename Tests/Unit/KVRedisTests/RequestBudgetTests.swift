@@ -39,7 +39,7 @@ struct RequestBudgetTests {
 
     @Test func everyCommandHasACase() {
         let covered = (BudgetCases.expensive + BudgetCases.cheap).map { String($0.prefix { $0 != " " }) }
-        // The listener answers the commands without a handler, and they touch no stored data.
+        // The listener itself handles the commands without a handler, and they touch no stored data.
         let commands = CommandTable.groups.flatMap(\.commands).filter { $0.handler != nil }.map(\.name)
         #expect(Set(commands).symmetricDifference(covered + BudgetCases.exempt.keys).sorted() == [])
     }

@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// The checker must see what is wrong: histories made by hand.
+/// The checker must detect violations in handcrafted histories.
 @Suite struct CheckerTests {
     private func version(_ sequence: UInt64) -> Version {
         Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)

@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// A member is counted only for what it can show.
+/// A member counts only for the records that it can read.
 @Suite struct DamagedMemberTests {
     @Test func aMadeUpVersionIsNotTakenForANewerRecord() {
         let script = Script()
@@ -20,7 +20,7 @@ import Testing
     @Test func aLateRecordDoesNotReplaceADamagedNewerOne() {
         let script = Script()
         script.elect()
-        // Node 3 gets neither; node 2's answer about the first one is lost, the second one is chosen by 1 and 2.
+        // Node 3 gets neither write. Node 2's response to the first is lost, and the second is chosen by nodes 1 and 2.
         var accepts = 0
         script.loses = { parcel in
             switch parcel.outgoing.message {
@@ -45,7 +45,7 @@ import Testing
         #expect(script.answers[first]?.version != nil)
     }
 
-    /// However few changes are remembered for walks.
+    /// This holds however few changes are remembered for walks.
     @Test(arguments: [512, 0])
     func aMemberThatRemembersANewerVersionStoresNoOlderOneInPlaceOfADamagedRecord(recentChanges: Int) {
         var settings = MachineSettings()

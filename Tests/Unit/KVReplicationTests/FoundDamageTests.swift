@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// A record is found to be damaged although nobody asked for it.
+/// A record is found to be corrupt although no client has requested it.
 @Suite struct FoundDamageTests {
     private func script(members: [UInt32] = [1, 2, 3]) -> Script {
         let script = Script(nodes: members.count, members: members)
@@ -101,7 +101,7 @@ import Testing
 }
 
 extension Message {
-    /// Questions about single keys, and what follows from them.
+    /// Queries about single keys, and the messages that follow from them.
     fileprivate var isAboutRecords: Bool {
         switch self {
         case .query, .known, .copy, .copied: true

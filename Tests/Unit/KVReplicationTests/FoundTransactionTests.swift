@@ -3,14 +3,15 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// What a new leader makes of transactions that an earlier one left: the schedules of
-/// `Tests/Simulation/Model/transaction_schedules.py`, in the same order. Each does harm without one of the rules.
+/// How a new leader resolves the transactions that an earlier leader left. These are the schedules of
+/// `Tests/Simulation/Model/transaction_schedules.py`, in the same order. Each one causes a violation if one of the
+/// rules is removed.
 @Suite struct FoundTransactionTests {
     private static let absent: [(Key, String?)] = [(x, nil), (y, nil)]
     private static let two: [(Key, String?)] = [(x, "2"), (y, "2")]
     private let z = Key(unchecked: Array("z".utf8))
 
-    /// Its register would hide the one that it has found.
+    /// The new transaction's record would hide the transaction record that the leader has found.
     @Test func `no other transaction begins before the leader has decided`() {
         let script = Script()
         script.elect()
@@ -28,7 +29,7 @@ import Testing
         #expect(script.read(x, y) == ["2", "2"])
     }
 
-    /// The new leader holds the same as the others, and that is half of a transaction that was answered.
+    /// The new leader holds the same records as the other members, and those are half of an acknowledged transaction.
     @Test func `nothing is listed before the register is settled`() {
         let script = Script()
         script.elect()
@@ -62,15 +63,15 @@ import Testing
         #expect(script.answers[lost] == nil)
     }
 
-    /// One transaction gives `x` a value, or deletes it, and the next one compares that. A single member has the
-    /// register that lists both; the first is left out, as a later leader wrote `y`. The tombstone is not expected as
-    /// nothing: any older value would pass for it.
+    /// One transaction sets or deletes `x`, and the next one compares the result. A single member has the transaction
+    /// record that lists both. The first is omitted, because a later leader wrote `y`. A comparison must expect the
+    /// tombstone itself, not just absence, because any older value would otherwise pass for it.
     @Test(arguments: ["2", nil])
     func `what builds on a transaction that is left out is left out, too`(value: String?) throws {
         let script = Script()
         script.elect()
         script.ask(.transact(if: Self.absent, [(x, "1"), (y, "1")]))
-        // While the empty register is on its way both transactions gather.
+        // Both transactions queue up while the empty transaction record is in flight.
         script.now += 1_100
         script.step(NodeID(1), .tick)
         try #require(script.bag.contains { $0.register?.entries == [] })
@@ -88,7 +89,8 @@ import Testing
         #expect(script.read(x, y) == ["1", "5"])
     }
 
-    /// The second one finds what it expects only if the first one counts, of which no member has stored anything.
+    /// The second transaction's comparison holds only if the first takes effect, although no member has stored any of
+    /// the first one's writes.
     @Test func `a transaction is compared with what those before it write`() {
         let script = Script()
         script.elect()
@@ -101,7 +103,7 @@ import Testing
         #expect(script.read(x, y) == ["3", "3"])
     }
 
-    /// The write may be lost, and what was answered since would lack it.
+    /// The write may be lost, and responses that were sent since would then lack it.
     @Test func `a transaction does not build on a plain write in flight`() {
         let script = Script()
         script.elect()
@@ -114,9 +116,9 @@ import Testing
         #expect(script.read(x, y) == [nil, nil])
     }
 
-    /// A new leader would take the transaction for one that found what it expected and was never carried out. The model
-    /// purges while a write of it is in flight; the machine does not even do that without a transaction, so here all
-    /// writes are chosen, and the register still lists them.
+    /// A new leader would conclude that the transaction's comparisons held and that it was never applied. The model
+    /// purges while one of its writes is in flight. The machine does not do that even without a transaction, so here
+    /// all writes are chosen, and the transaction record still lists them.
     @Test func `tombstones stay while a register lists a transaction`() {
         let script = Script()
         script.elect()
@@ -132,8 +134,8 @@ import Testing
         #expect(script.record(x, on: 2) == nil, "it goes once nothing is listed")
     }
 
-    /// One of the new members has missed that nothing is listed any more. Were the old ones let go before the others
-    /// know it, the transaction would be repeated.
+    /// One of the new members has missed that the transaction record is now empty. If the old members were released
+    /// before the remaining members knew that, the transaction would be repeated.
     @Test func `a move does not end before the new members have the register`() throws {
         let script = Script(nodes: 5)
         script.elect()
@@ -149,7 +151,7 @@ import Testing
         script.configure(joint, on: [1, 2, 3, 4, 5])
         script.run(milliseconds: 1_000)
         #expect(script.leader == NodeID(1))
-        // The controller ends the move as soon as the leader says that it is in sync.
+        // The controller ends the move as soon as the leader reports that it is synced.
         let isSynced = script.machines[NodeID(1)]?.isSynced == true
         script.crash(NodeID(1))
         if isSynced { script.configure(joint.finishingMove(), on: [3, 4, 5]) }
@@ -162,8 +164,9 @@ import Testing
         #expect(script.machines[NodeID(4)]?.isSynced == true)
     }
 
-    /// Written again like a record, in the middle of a move, the register would hide what came after its transaction.
-    /// The machine has no key for it; what remains is that an undecided leader leaves it as it is.
+    /// If the transaction record were restamped like an ordinary record during a move, it would hide the writes that
+    /// followed its transaction. The machine has no key for it, so this checks only that an undecided leader leaves it
+    /// unchanged.
     @Test func `a leader that has not decided leaves the register as it found it`() throws {
         let script = Script(nodes: 4)
         script.elect()

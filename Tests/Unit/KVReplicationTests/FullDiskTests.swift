@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// A member that can't store keeps others from nothing.
+/// A member that cannot store anything does not block the other members.
 @Suite struct FullDiskTests {
     @Test func aLeaderWhoseDiskIsFullHandsOverAndTakesTheLeadBackLater() {
         let script = Script()
@@ -36,7 +36,8 @@ import Testing
         #expect(script.ask(.get(x))?.text == "a")
     }
 
-    /// The others are no quorum without the one whose disk is full: if it gave the lead away, nobody could take it.
+    /// The other members are not a quorum without the leader, whose disk is full. If it gave up leadership, no member
+    /// could take over.
     @Test(arguments: [true, false]) func aLeaderWhoseDiskIsFullKeepsReadsGoingWhileAnotherMemberIsAway(isNoticed: Bool)
     {
         let script = Script()
@@ -58,7 +59,7 @@ import Testing
         #expect(script.ask(.put(x, "b"))?.version != nil)
     }
 
-    /// What waits for a disk must not grow while the disk does not move.
+    /// The queue for a disk must not grow while the disk is stuck.
     @Test func aLeaderWhoseDiskIsStuckAsksItselfForAPageOnce() {
         var settings = MachineSettings()
         settings.recentChanges = 0

@@ -2,7 +2,7 @@ import Foundation
 import KVSimulator
 import Testing
 
-/// Histories as fault tests write them down.
+/// Histories in the format that fault tests write.
 @Suite struct HistoryLineTests {
     private func verdict(_ text: String) throws -> HistoryVerdict {
         let lines = text.split(separator: "\n")

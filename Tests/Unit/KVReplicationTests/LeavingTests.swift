@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// Leaders that are told to stop, and the order of preference in which a new membership names its members.
+/// Leaders that are shutting down, and the order of preference in which a new membership lists its members.
 @Suite struct LeavingTests {
     private func tell(_ script: Script, leaving numbers: [UInt32]) {
         for node in script.nodes { script.step(node, .leaving(numbers.map { NodeID($0) })) }
@@ -54,7 +54,7 @@ import Testing
         #expect(script.leader != nil && script.leader != NodeID(1))
     }
 
-    /// How others come to lead what a node of an older release holds, before that one is stopped.
+    /// This is how leadership is transferred away from a node of an older release before it is stopped.
     @Test func theFirstMemberOfTheListIsGivenTheLead() throws {
         let script = Script()
         script.elect()

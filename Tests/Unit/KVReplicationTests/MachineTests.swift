@@ -16,7 +16,7 @@ import Testing
         let script = Script()
         script.elect()
         let ballot = script.machines[NodeID(1)]?.leadingBallot
-        // Node 3 hears nothing and asks for pre-votes; the others know a live leader.
+        // Node 3 receives nothing and requests pre-votes, but the other nodes know a live leader.
         script.loses = { $0.outgoing.to == NodeID(3) && $0.from == NodeID(1) }
         script.run(milliseconds: 5_000)
         #expect(script.machines[NodeID(1)]?.leadingBallot == ballot)
@@ -56,7 +56,8 @@ import Testing
         #expect(script.leader.flatMap { script.machines[$0]?.lagging } == [])
     }
 
-    /// A node may set its data aside only while nobody lags: what this one and the leader hold would be on one disk.
+    /// A node may move its data aside only while no member lags, because records that only it and the leader hold would
+    /// be left on one disk.
     @Test func aMemberThatLacksWhatIsChosenLagsWithinASecond() {
         let script = Script()
         script.elect()
@@ -128,7 +129,7 @@ import Testing
     @Test func anUnchosenRecordIsWrittenAgainBeforeItIsShown() {
         let script = Script()
         script.elect()
-        // Only node 2 gets the record; its leader dies with the write unknown.
+        // Only node 2 gets the record, and its leader dies while the write's outcome is unknown.
         script.loses = { if case .accept = $0.outgoing.message { $0.outgoing.to != NodeID(2) } else { false } }
         script.stuckDisks = [NodeID(1)]
         _ = script.ask(.put(x, "half"), at: NodeID(1))
@@ -227,8 +228,8 @@ import Testing
         #expect(script.answers[barrier] == .passed)
     }
 
-    /// A listing shows what the leader's store held when its barrier arrived: a leader that has yet to hear of newer
-    /// records must not let it pass afterwards.
+    /// A listing shows the content of the leader's store when its barrier arrived. A leader that has yet to learn of
+    /// newer records must therefore not let the barrier pass afterwards.
     @Test func aBarrierIsRefusedUntilEveryKeyIsKnown() {
         let script = Script()
         script.elect()

@@ -24,8 +24,8 @@ import Testing
         #expect(script.ask(.get(x))?.text == "a")
     }
 
-    /// What two of three members agree on is chosen, and they hold all chosen records. So the newcomer is filled
-    /// without questions to the others.
+    /// A record on which two of three members agree is chosen, and together they hold all chosen records. The new
+    /// member is therefore filled without querying the other members.
     @Test func aNewcomerIsFilledWithoutTheOthersBeingWalked() throws {
         let script = Script(nodes: 4)
         script.elect()
@@ -74,7 +74,7 @@ import Testing
         #expect(script.stores[NodeID(3)]?.state.membership == back)
     }
 
-    /// The others would wait a fifth of a second for the one that led before, and its clients with them.
+    /// The other members, and the clients with them, would otherwise wait a fifth of a second for the previous leader.
     @Test func aLeaderThatLeavesHandsOverAtOnce() throws {
         let script = Script(nodes: 4)
         script.elect()
@@ -119,8 +119,8 @@ import Testing
         #expect(script.machines[NodeID(1)]?.state.membership == joint)
     }
 
-    /// If the other members no longer answered for the older membership, the write could not end, and all others would
-    /// wait for it.
+    /// If the other members no longer responded under the older membership, the write could not complete, and all other
+    /// writes would wait for it.
     @Test func aWriteEndsThoughTheOtherMembersHeardOfAMoveFirst() throws {
         let script = Script(nodes: 4)
         script.elect()
@@ -151,7 +151,7 @@ import Testing
         #expect(script.machines[NodeID(3)]?.state.membership == joint)
     }
 
-    /// Nobody waits for a leader that has gone to bring the membership by which it goes.
+    /// The other members must not have to wait for a departed leader to deliver the membership that removes it.
     @Test func aLeaderThatLeavesTellsTheOthers() throws {
         let script = Script(nodes: 4)
         script.elect()
@@ -198,7 +198,7 @@ import Testing
         script.step(NodeID(1), .peerLost(NodeID(3)))
         script.ask(.put(x, "a"))
         script.ask(.put(y, "b"))
-        // The next leader remembers no proposal: digests tell.
+        // The next leader remembers no proposal, so digests reveal the difference.
         script.crash(NodeID(1))
         script.start(NodeID(1))
         script.loses = { _ in false }
@@ -250,8 +250,9 @@ import Testing
         #expect(script.record(x, on: 1)?.value == Array("a".utf8))
     }
 
-    /// The case of seed 3914 of `swarm`: the answer is from before the leader wrote, and would make it lose that write.
-    /// A leader that remembers its own write rejects it in any case; after many other writes it no longer remembers.
+    /// The case of seed 3914 of `swarm`: the response predates the leader's write, and would make it lose that write. A
+    /// leader that remembers its own write rejects the response in any case, but after many other writes it no longer
+    /// remembers.
     @Test(arguments: [0, 512]) func anAnswerToAnEarlierQuestionAboutAKeyDoesNotCount(recentChanges: Int) {
         func isKnown(_ parcel: Script.Parcel) -> Bool {
             if parcel.from == NodeID(2), case .known = parcel.outgoing.message { true } else { false }
@@ -290,7 +291,7 @@ import Testing
         script.elect()
         script.isolate(3)
         script.ask(.put(x, "a"))
-        // Nodes 1 and 2 hold it; with 1 gone and 2 damaged nobody may say absent.
+        // Nodes 1 and 2 hold the key. With node 1 gone and node 2's record corrupt, no member may report it as absent.
         script.crash(NodeID(1))
         script.stores[NodeID(2)]?.damage(x, wholly: true)
         script.loses = { _ in false }

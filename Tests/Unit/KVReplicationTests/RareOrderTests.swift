@@ -3,9 +3,9 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// Orders of messages that seeds meet too rarely to be relied on.
+/// Message orders that random seeds hit too rarely to rely on.
 @Suite struct RareOrderTests {
-    /// Everything by which a new leader comes to know all keys at once: without it each key is asked for by itself.
+    /// The messages by which a new leader syncs all keys in bulk. Without them, it queries each key separately.
     private static func isSync(_ parcel: Script.Parcel) -> Bool {
         switch parcel.outgoing.message {
         case .walk, .walked, .recentVersions, .recentVersionsFound: parcel.from != parcel.outgoing.to
@@ -41,8 +41,8 @@ import Testing
         #expect(script.nodes.compactMap { script.machines[$0]?.leadingBallot } == ballots)
     }
 
-    /// The other members agree, and the leader is asked before its own disk has answered, so that its own record, which
-    /// is newer than theirs and not chosen, is not among the answers.
+    /// The other members agree, and the leader gets a request before its own disk has responded. Its own record, which
+    /// is newer than theirs and not chosen, is therefore not among the responses.
     @Test func whatTheLeaderAloneHoldsIsNotShown() {
         let script = Script()
         script.elect()
@@ -50,8 +50,8 @@ import Testing
         #expect(readWhereTheLeaderAloneHoldsANewerOne(script)?.text == "chosen")
     }
 
-    /// The leader writes a record that reaches no other member, restarts, leads again, and is asked for the record
-    /// before its disk has answered.
+    /// The leader writes a record that reaches no other member, restarts, becomes leader again, and gets a read of the
+    /// record before its disk has responded.
     private func readWhereTheLeaderAloneHoldsANewerOne(_ script: Script) -> Outcome? {
         script.loses = Self.isAccept
         _ = script.ask(.put(x, "alone"), at: NodeID(1))
@@ -68,8 +68,9 @@ import Testing
         return script.answers[read]
     }
 
-    /// Two leaders each leave a record on their own disks only. Once the older one was shown, the newer one must not
-    /// come back: the older one needs a new version, even where it could be copied to both sets of a move.
+    /// Two leaders each leave a record only on their own disk. Once the older record has been returned, the newer one
+    /// must not come back. The older one therefore needs a new version, even where it could be copied to both sets of a
+    /// move.
     @Test func whatIsNotChosenIsWrittenAgainInTheMiddleOfAMove() {
         let script = Script(nodes: 4)
         script.elect()
@@ -143,7 +144,7 @@ import Testing
         #expect(script.answers[barrier] == nil)
     }
 
-    /// A peer that is broken, or hostile, names numbers that no cluster reaches: one more than those is no number.
+    /// A broken or hostile peer sends numbers that no cluster reaches, and that would overflow when incremented.
     @Test func numbersThatNoClusterReachesAreIgnored() throws {
         let script = Script()
         script.elect()
@@ -174,7 +175,7 @@ import Testing
         #expect(script.ask(.put(x, "b"))?.version != nil)
     }
 
-    /// The others hold nothing of a key that the leader, whose disk is slow to answer, alone has: it was never chosen.
+    /// Only the leader, whose disk is slow to respond, has a record of the key, so it was never chosen.
     @Test func whatTheLeaderAloneHoldsIsWrittenOverWhereTheOthersHoldNothing() {
         let script = Script()
         script.elect()
@@ -210,7 +211,8 @@ import Testing
         for node in 1...3 as ClosedRange<UInt32> { #expect(script.record(x, on: node)?.value == Array("none".utf8)) }
     }
 
-    /// One member's page ends before a key that the other's page shows: that it is not in the first says nothing.
+    /// One member's page ends before a key that the other member's page shows. The key's absence from the first page
+    /// proves nothing.
     @Test func aPageSaysNothingOfWhatLiesBehindItsEnd() {
         var settings = MachineSettings()
         settings.rangeKeys = 1
@@ -238,8 +240,8 @@ import Testing
         #expect(script.ask(.get(key("a5")))?.text == "new")
     }
 
-    /// One of the two that hold the newest record can't read it, the other one is away: the older record that the third
-    /// one holds must not be taken for the newest.
+    /// One of the two members with the newest record cannot read it, and the other is down. The third member's older
+    /// record must not be mistaken for the newest.
     @Test func aDamagedRecordHasNoVoteInAWalk() {
         var settings = MachineSettings()
         settings.recentChanges = 0

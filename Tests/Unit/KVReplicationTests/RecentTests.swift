@@ -3,16 +3,16 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// A leader change, and the repair of a member, look only at what was on its way.
+/// A leader change, and the repair of a member, examine only the writes that were in flight.
 @Suite struct RecentTests {
-    /// What crossed the links, by kind.
+    /// Counts the messages that crossed the links, by kind.
     final class Traffic {
         var recentQuestions = 0
         var recentEntries = 0
         var pages = 0
         var pageEntries = 0
 
-        /// Counts, and lets everything pass but what `loses` says.
+        /// Counts messages, and delivers all but those that `losing` selects.
         func watch(_ script: Script, losing: @escaping (Script.Parcel) -> Bool = { _ in false }) {
             script.loses = { [self] parcel in
                 if losing(parcel) { return true }
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// Everybody that runs holds the same versions of these keys.
+    /// Expects all running nodes to hold the same versions of these keys.
     static func expectEqual(_ script: Script, _ keys: [Key], sourceLocation: SourceLocation = #_sourceLocation) {
         for key in keys {
             let versions = Set(script.nodes.map { script.record(key, on: $0.rawValue)?.version })
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    // MARK: - How much is remembered
+    // MARK: - The limit on remembered changes
 
     @Test func whatIsRememberedOfAllPartitionsTogetherIsBounded() {
         for partitions in [1, 4, 64, 100, 256, 1_024] {
@@ -121,7 +121,8 @@ import Testing
         #expect(script.leader.map { script.machines[$0]?.isSynced } == true)
         #expect(traffic.pages == 0)
         #expect(traffic.recentQuestions > 3)
-        // What reached the new leader stays; of the others it depends on who answers first, but all hold the same.
+        // Writes that reached the new leader survive. The rest depend on which member responds first, but all members
+        // end up with the same records.
         for key in [written[0], written[4]] { #expect(script.ask(.get(key))?.text == "new") }
         script.run(milliseconds: 2_000)
         Self.expectEqual(script, (0..<60).map(Self.key))
@@ -171,12 +172,12 @@ import Testing
         }
         script.run(milliseconds: 200)
         #expect(kept.count >= 1)
-        // Written while the answer is on its way: a key that differs, one that doesn't, one that is new.
+        // Written while the response is in flight: a key that differs, a key that does not, and a new key.
         for key in [written[0], Self.key(50), Key(unchecked: Array("other".utf8))] {
             #expect(script.ask(.put(key, "newest"))?.version != nil)
         }
         traffic.watch(script)
-        // The first answer, late and twice.
+        // Delivers the first response late, and twice.
         for parcel in [kept[0], kept[0]] { script.deliver(parcel) }
         script.settle()
         script.run(milliseconds: 400)
@@ -197,7 +198,7 @@ import Testing
         let traffic = Traffic()
         traffic.watch(script) { if case .recentVersions = $0.outgoing.message { true } else { false } }
         script.run(milliseconds: 200)
-        // The first of them only the new leader remembers; the other member has it as changed since.
+        // Only the new leader remembers the first of these keys. The other member has it as changed since.
         for number in [0] + Array(40..<60) { script.ask(.put(Self.key(number), "newest")) }
         traffic.watch(script)
         script.run(milliseconds: 400)
@@ -314,7 +315,7 @@ import Testing
         let traffic = Traffic()
         traffic.watch(script)
         Self.revive(script, 3)
-        // Writes go on meanwhile.
+        // Writes continue during the repair.
         for number in 0..<60 {
             script.ask(.put(Self.key(40 + number % 30), "newest"))
             script.run(milliseconds: 20)
@@ -326,7 +327,7 @@ import Testing
         Self.expectEqual(script, (0..<80).map(Self.key))
     }
 
-    /// The member's own last changes are compared as well, so as many keys can be asked about as two members remember.
+    /// The member's own recent changes are also compared, so the leader can query as many keys as two members remember.
     @Test func aMemberThatMissedAsManyAsAreRememberedIsNotWalked() {
         var settings = MachineSettings(partitions: 64)
         settings.maximumTail = 0

@@ -3,18 +3,18 @@ import KVReplication
 
 @testable import KVSimulator
 
-/// Plays a script and writes down what happens, one line an event.
+/// Runs a script and records a transcript, with one line per event.
 ///
-/// A message is written down when it arrives, or is lost, and below it what the receiver does about it: so each line
-/// has its cause above it. A disk takes as long as a message, and what has to wait for it leaves afterwards.
+/// A message is recorded when it arrives or is lost, followed by the receiver's reaction, so each line has its cause
+/// above it. A disk takes as long as a message, and messages that wait for the disk are sent afterwards.
 final class Recorder {
     private enum Event {
         case message(Script.Parcel)
         case synced(NodeID)
     }
 
-    /// What a reader wants to know of a leader. Read here and not in `observe`, where a copy of the machine makes the
-    /// optimiser of Swift 6.3.1 crash.
+    /// The parts of a leader's state that a transcript shows. They are read here and not in `observe`, where a copy of
+    /// the machine crashes the optimizer of Swift 6.3.1.
     private struct Role {
         let ballot: Ballot?
         let isSynced: Bool
@@ -25,23 +25,23 @@ final class Recorder {
         }
     }
 
-    /// Node 4 is no member until somebody makes it one.
+    /// Node 4 is not a member until a story adds it.
     let script = Script(nodes: 4)
     private(set) var lines: [String] = []
     private var events: [Event] = []
-    /// Something has happened since the last stage direction: the next one begins a paragraph.
+    /// Whether anything has happened since the last narration line, so that the next one begins a paragraph.
     private var hasPlayed = true
 
-    // MARK: - What stories do
+    // MARK: - Story actions
 
-    /// Plays what came before the story, without a word, and begins with where that led to.
+    /// Runs the story's prelude without recording it, and begins the transcript with the resulting state.
     func begin(after prelude: (Script) -> Void = { _ in }) {
         prelude(script)
         script.stuckDisks = Set(script.nodes)
         noteScene()
     }
 
-    /// Leaves out what a reader has seen before, and goes on with where that led to.
+    /// Omits events that a reader has seen before, and continues with the resulting state.
     func skip(milliseconds: UInt64) {
         let told = lines
         let end = script.now + milliseconds
@@ -91,12 +91,12 @@ final class Recorder {
         script.loses = { _ in false }
     }
 
-    /// Lets everything arrive, and what follows from it, until nothing is on its way; or until then.
+    /// Delivers all messages, including those that they cause, until none is in flight or `isEnough` holds.
     func settle(until isEnough: () -> Bool = { false }) {
         while !events.isEmpty, !isEnough() { next() }
     }
 
-    /// Lets time pass until then. How much of it is not written down: that is a matter of settings.
+    /// Lets time pass until `isEnough` holds. The amount is not recorded, because it depends on settings.
     func wait(until isEnough: () -> Bool) {
         direct("time passes")
         for _ in 0..<100 where !isEnough() {
@@ -107,14 +107,14 @@ final class Recorder {
         if !isEnough() { lines.append("in vain") }
     }
 
-    /// Ends with what is stored.
+    /// Ends the transcript with the stored records.
     func end() {
         settle()
         lines.append("")
         noteRecords()
     }
 
-    // MARK: - What follows
+    // MARK: - Recording
 
     private func direct(_ line: String) {
         if hasPlayed { lines.append("") }
@@ -144,7 +144,7 @@ final class Recorder {
         }
     }
 
-    /// Writes down what the node does while `body` gives it something.
+    /// Records the node's actions while `body` gives it an input.
     private func observe(_ node: NodeID, _ body: (Script) -> Void) {
         let (before, answered) = (Role(of: script.machines[node]), Set(script.answers.keys))
         let appended = script.stores[node]?.appended ?? 0
@@ -152,7 +152,8 @@ final class Recorder {
         guard let store = script.stores[node] else { return }
         let changes = store.staged.suffix(Int(store.appended - appended))
         for (change, next) in zip(changes, changes.dropFirst().map { $0 } + [nil]) {
-            // Who takes over a membership and promises under it saves both at once: the last says all.
+            // A node that adopts a membership and promises under it saves both together, so the last save shows
+            // everything.
             if case .save = change, case .save? = next { continue }
             note("\(node) stages \(Words.text(change))")
         }
@@ -174,7 +175,7 @@ final class Recorder {
 
     private func note(_ line: String) { lines.append("    " + line) }
 
-    /// Lets go what waited for the node's disk.
+    /// Releases the messages that waited for the node's disk.
     private func free(_ node: NodeID) {
         script.free(node)
         script.stuckDisks.insert(node)
@@ -196,7 +197,7 @@ final class Recorder {
         hasPlayed = true
     }
 
-    /// What is on the disks, one line a record.
+    /// Records the content of the disks, with one line per record.
     private func noteRecords() {
         var holders: [String: [String]] = [:]
         for node in script.nodes {

@@ -15,7 +15,7 @@ import Testing
             quorum: ReplicationPolicy.standard.quorum, previousQuorum: .recovery)
     }
 
-    /// Restores all machines from copies that were made one after the other: only the last one has the newest writes.
+    /// Restores all machines from backups that were taken one at a time, so that only the last has the newest writes.
     private func putBack() -> Script {
         let script = Script(nodes: 4)
         script.elect()
@@ -60,13 +60,13 @@ import Testing
         #expect(script.ask(.get(y))?.text == "only here")
     }
 
-    /// What a member has said of itself stays true until the recovery's own membership comes.
+    /// A member's report about itself stays true until the recovery's own membership arrives.
     @Test func behindTheFenceNothingOlderIsTakenOver() throws {
         let script = Script(nodes: 4)
         script.elect()
         let joint = try #require(
             script.machines[NodeID(1)]?.state.membership.moving(to: [1, 2, 4].map { NodeID($0) }))
-        // Member 2 leaves it to its leader to adopt the new membership, and the leader first lets a write end.
+        // Member 2 leaves it to its leader to adopt the new membership, and the leader first lets a write complete.
         script.configure(joint, on: [2])
         let write = script.ask(.put(x, "a"), at: NodeID(1))
         script.configure(joint, on: [1])

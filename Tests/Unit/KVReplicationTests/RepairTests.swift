@@ -3,9 +3,9 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// How a leader brings a member up to date that holds nothing.
+/// How a leader brings an empty member up to date.
 @Suite struct RepairTests {
-    /// How many copies one leader sends to node 3, which confirms none.
+    /// The number of records that one leader copies to node 3, which confirms none of them.
     private func copies(window: Int, valueBytes: Int, isCalm: Bool = false) -> Int {
         var settings = MachineSettings()
         settings.recentChanges = 0
@@ -43,7 +43,8 @@ import Testing
         return most
     }
 
-    /// A page has four keys: the member must not wait for the next one while it stores those of the last.
+    /// A page has four keys. The member must not have to wait for the next page while it stores the keys of the last
+    /// one.
     @Test func theNextKeysAreLookedAtBeforeTheLastCopyIsConfirmed() {
         let most = copies(window: 16, valueBytes: 1)
         #expect(most >= 9 && most <= 20)
@@ -73,7 +74,7 @@ import Testing
                 membership: Membership(initial: [1, 2, 3].map { NodeID($0) }), promised: .zero, purgeEpoch: 0))
         script.step(NodeID(1), .resign)
         script.start(NodeID(3))
-        // Nothing that would bring a record reaches node 3, while every key is written again.
+        // No message with a record reaches node 3 while every key is rewritten.
         script.loses = { parcel in
             switch parcel.outgoing.message {
             case .accept, .copy, .copyAll: parcel.outgoing.to == NodeID(3)
@@ -90,7 +91,8 @@ import Testing
         #expect(script.leader.flatMap { script.machines[$0]?.lagging } == [])
     }
 
-    /// The member confirms late what it was sent. What has taken its place since then is with nobody but the leader.
+    /// The member is late to confirm the records that it was sent. Only the leader has the records that have since
+    /// replaced them.
     @Test func aLateConfirmationIsNotOneOfWhatWasWrittenSince() throws {
         var settings = MachineSettings()
         settings.recentChanges = 0
@@ -135,7 +137,7 @@ import Testing
         #expect(script.record(x, on: 3)?.value == Array("new".utf8))
     }
 
-    /// What was written while it was away is on its way to it still, up to a bound, and need not be sent twice.
+    /// The writes that the member missed are still in flight to it, up to a limit, and need not be sent twice.
     @Test func aCopyIsNotSentAgainAsAProposal() {
         var settings = MachineSettings()
         settings.maximumTail = 32
@@ -158,7 +160,7 @@ import Testing
         #expect(accepts == 0)
     }
 
-    /// The record is not among the member's last changes, and the leader has no such key: only a walk finds it, behind
+    /// The record is not among the member's recent changes, and the leader has no such key. Only a walk finds it, after
     /// the keys that the member lacks.
     @Test func whatAMemberAloneHoldsIsWrittenOver() throws {
         let script = Script()

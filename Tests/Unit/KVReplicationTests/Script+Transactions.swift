@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 
 extension Operation {
-    /// Writes these values if each key has the value that is expected of it. `nil` stands for none, and for a delete.
+    /// Writes these values if each key has its expected value. `nil` stands for an absent key, and for a delete.
     static func transact(if expected: [(Key, String?)], _ writes: [(Key, String?)]) -> Operation {
         .transaction(
             Transaction(
@@ -20,40 +20,40 @@ extension Operation {
 }
 
 extension Outcome {
-    /// Whether the tests of a transaction held; `nil` when it did not take place.
+    /// Whether a transaction's comparisons held; `nil` if it did not run.
     var holds: Bool? { if case .transacted(let holds, _) = self { holds } else { nil } }
-    /// What a transaction read, in the order of its operations.
+    /// The values that a transaction read, in the order of its operations.
     var texts: [String?]? { if case .transacted(_, let outcomes) = self { outcomes.map(\.text) } else { nil } }
 }
 
 extension Script.Parcel {
-    /// A write that is proposed to another member: of one of these keys, if any are named.
+    /// Whether this proposes a write to another member: of one of these keys, if any are given.
     func proposes(_ keys: Key...) -> Bool {
         guard case .accept(let key, _) = outgoing.message else { return false }
         return keys.isEmpty || keys.contains(key)
     }
 
-    /// Another member is asked what it holds of one of these keys.
+    /// Whether this queries another member for one of these keys.
     func asks(about keys: Key...) -> Bool {
         if case .query(_, let key) = outgoing.message { keys.contains(key) } else { false }
     }
 
-    /// The register on its way to another member.
+    /// The transaction record that this carries to another member.
     var register: Register? { if case .register(let register) = outgoing.message { register } else { nil } }
 }
 
 extension Script {
-    /// What the keys hold at one moment; `nil` when nobody can tell.
+    /// Reads the keys atomically; `nil` if the read does not succeed.
     func read(_ keys: Key...) -> [String?]? { ask(.read(keys))?.texts }
 
-    /// What the member's register lists.
+    /// The entries of the member's transaction record.
     func listed(on node: UInt32) -> [Register.Entry]? { stores[NodeID(node)]?.register.value?.entries }
 
-    /// Ends the lead of one node, and begins that of another one.
+    /// Crashes one leader, and makes another node the leader.
     func replaceLeader(_ old: UInt32, by new: UInt32) {
         crash(NodeID(old))
         handOver(to: new)
-        // A node that was away only hears of higher ballots at first.
+        // A node that was down only learns of higher ballots on its first attempt.
         if leader != NodeID(new) { handOver(to: new) }
         precondition(leader == NodeID(new), "node \(new) was to lead, not \(String(describing: leader))")
     }

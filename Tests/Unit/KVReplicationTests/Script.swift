@@ -2,7 +2,7 @@ import KVProtocols
 import KVReplication
 import KVSimulator
 
-/// A few machines and a bag of messages under the test's hand: nothing moves unless the test says so.
+/// A few machines and a bag of messages under the test's control. Nothing happens unless the test triggers it.
 final class Script {
     struct Parcel {
         let from: NodeID
@@ -16,9 +16,9 @@ final class Script {
     private(set) var expirations: [Expiration] = []
     var now: UInt64 = 1_000
     var wall: UInt64 = 1_000_000
-    /// Parcels that are lost.
+    /// Selects the parcels that are lost.
     var loses: (Parcel) -> Bool = { _ in false }
-    /// Nodes whose disk does not finish: what waits for it is kept.
+    /// Nodes whose disk does not complete syncs. Messages that wait for such a disk are held.
     var stuckDisks: Set<NodeID> = []
     private(set) var held: [NodeID: [Outgoing]] = [:]
     private(set) var nextOperation: UInt64 = 0
@@ -75,7 +75,7 @@ final class Script {
         for reply in output.replies { answers[reply.id] = reply.outcome }
     }
 
-    /// The node's disk goes on: what it held may leave.
+    /// Unblocks the node's disk, and releases the messages that it held.
     func free(_ node: NodeID) {
         stuckDisks.remove(node)
         stores[node]?.syncAll()
@@ -87,7 +87,7 @@ final class Script {
         step(parcel.outgoing.to, .turnEnd)
     }
 
-    /// Delivers everything, and what follows from it, until nothing is on its way.
+    /// Delivers all messages, including those that they cause, until none is in flight.
     func settle() {
         var left = 100_000
         while !bag.isEmpty, left > 0 {
@@ -112,7 +112,7 @@ final class Script {
         precondition(leader == NodeID(node), "node \(node) was to lead, not \(String(describing: leader))")
     }
 
-    /// Asks the node, without delivering anything.
+    /// Submits an operation to the node, without delivering any message.
     func ask(_ operation: Operation, at node: NodeID) -> UInt64 {
         nextOperation += 1
         step(node, .operation(id: nextOperation, operation, wallMilliseconds: wall))
@@ -120,7 +120,7 @@ final class Script {
         return nextOperation
     }
 
-    /// Asks the leader and lets everything settle.
+    /// Submits an operation to the leader, and delivers all messages.
     @discardableResult
     func ask(_ operation: Operation) -> Outcome? {
         guard let leader else { return nil }
@@ -134,7 +134,8 @@ final class Script {
         for number in numbers { step(NodeID(number), .membership(membership)) }
     }
 
-    /// Lets the node become leader at once, if enough of those that hear it let it, whatever others believe.
+    /// Makes the node the leader immediately, if enough of the members that it reaches allow it, whatever the rest
+    /// believe.
     func handOver(to number: UInt32) {
         guard let state = machines[NodeID(number)]?.state else { return }
         let header = Header(epoch: state.membership.epoch, ballot: state.promised, purgeEpoch: state.purgeEpoch)

@@ -4,7 +4,8 @@ import Testing
 
 import KVSimulator
 
-/// The simulator's own judgement of disks: too strict, and it cries wolf; too lax, and it is blind.
+/// The simulator's own checks of disks. If they are too strict they report false violations, and if too lax they miss
+/// real ones.
 @Suite struct SimulatedStoreTests {
     private let key = Key(unchecked: Array("k".utf8))
 
@@ -17,8 +18,8 @@ import KVSimulator
         SimulatedStore(state: PartitionState(membership: .none, promised: .zero, purgeEpoch: 0))
     }
 
-    /// The case of seeds 10077204 and 10186019 of `membership`: a member acknowledges a record, joins anew and gets a
-    /// newer one, all within one slow sync. It must not be accused of a false acknowledgement.
+    /// The case of seeds 10077204 and 10186019 of `membership`: a member acknowledges a record, rejoins and gets a
+    /// newer one, all within one slow sync. That must not be reported as a false acknowledgement.
     @Test func whatOneSyncPutOnTheDiskAndWipedWasThere() {
         var store = store()
         store.put(key, record(1), replacing: .absent)
@@ -44,9 +45,9 @@ import KVSimulator
         #expect(!store.reached(key, record(1).version))
     }
 
-    /// The case of seeds 10075775 and 10162393 of `disks`: a damaged record must not count as repaired before the newer
-    /// one is on the disk. Otherwise another disk may be lost, and a crash brings the damaged record back: more than
-    /// any replication survives.
+    /// The case of seeds 10075775 and 10162393 of `disks`: a corrupt record must not count as repaired before the newer
+    /// one is on the disk. Otherwise another disk may be lost while a crash brings the corrupt record back, which no
+    /// replication survives.
     @Test func aSpoiltRecordCountsUntilTheNewerOneIsOnTheDisk() {
         var store = store()
         store.put(key, record(1), replacing: .absent)

@@ -2,7 +2,7 @@ import KVProtocols
 import KVSimulator
 import Testing
 
-/// Whole replica groups under faults. More seeds run outside of the ordinary tests: `make sim`.
+/// Whole replica groups under faults. `make sim` runs more seeds than the ordinary tests.
 @Suite struct SimulationTests {
     private func run(_ seeds: Range<UInt64>, _ weather: Weather, operations: Int? = nil) -> [Simulation.Report] {
         var options = Simulation.Options()
@@ -55,7 +55,7 @@ import Testing
         #expect(silent.story.isEmpty && !told.story.isEmpty)
     }
 
-    /// Each of these once showed a bug.
+    /// Each of these seeds has revealed a bug.
     @Test(
         arguments: [
             (65, "a leader suspected itself of lagging, for ever"),
@@ -70,14 +70,14 @@ import Testing
         }
     }
 
-    /// What it showed had been deleted, and the tombstone purged, before the listing's barrier was passed.
+    /// The listed key had been deleted, and its tombstone purged, before the listing's barrier passed.
     @Test func aListingOfWhatWasPurgedSinceIsNotAccused() {
         for report in run(50_032_208..<50_032_209, .disks) {
             #expect(report.violations.isEmpty, "\(report.description)")
         }
     }
 
-    /// A member that remembers no changes for walks must not store an old record, seconds late, in place of a damaged
+    /// A member that remembers no changes for walks must not store an old record, seconds late, in place of a corrupt
     /// newer one.
     @Test func aLateRecordDoesNotReplaceADamagedNewerOne() {
         for report in run(100_023_768..<100_023_769, .disks) {

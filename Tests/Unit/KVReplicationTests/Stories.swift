@@ -1,10 +1,10 @@
 import KVProtocols
 import KVReplication
 
-/// A run of the protocol that is worth reading: `Transcripts` has what comes of it.
+/// A run of the protocol that is worth reading. Its output is in `Transcripts`.
 struct Story: Sendable, CustomStringConvertible {
     let name: String
-    /// What to look at.
+    /// Describes the point of the story for its reader.
     let about: String
     let play: @Sendable (Recorder) -> Void
 
@@ -135,7 +135,7 @@ struct Story: Sendable, CustomStringConvertible {
 }
 
 extension Script {
-    /// Lets time pass until somebody leads who knows every key, and no longer: rounds are numbered from there.
+    /// Lets time pass until there is a synced leader, and no longer, because rounds are numbered from there.
     fileprivate func elect(within milliseconds: UInt64) {
         let end = now + milliseconds
         while now < end, !machines.values.contains(where: \.isSynced) { run(milliseconds: 20) }

@@ -4,11 +4,11 @@ import Testing
 @testable import KVReplication
 @testable import KVSimulator
 
-/// How a leader carries transactions out. `FoundTransactionTests` has what a new one makes of them.
+/// How a leader executes transactions. `FoundTransactionTests` covers how a new leader resolves them.
 @Suite struct TransactionTests {
     private let z = Key(unchecked: Array("z".utf8))
 
-    /// Notes the registers that reach node 2, by the number of transactions that each lists.
+    /// Records the transaction records that reach node 2, as the number of transactions that each lists.
     private final class Registers {
         private(set) var listed: [Int] = []
 
@@ -66,7 +66,8 @@ import Testing
         #expect(script.read(x, y) == nil)
     }
 
-    /// The register may be lost with the leader: whoever saw the old value of one key could see the new one of another.
+    /// The transaction record may be lost with the leader. A client that saw the old value of one key could then see
+    /// the new value of another.
     @Test func `nobody reads or writes the keys of a transaction that is not chosen`() {
         let script = Script()
         script.elect()
@@ -87,7 +88,7 @@ import Testing
         #expect(script.answers[others[3]]?.texts == ["2", "1"])
     }
 
-    // MARK: - The register
+    // MARK: - The transaction record
 
     @Test func `transactions that begin while a register is in flight leave together in the next`() {
         let script = Script()
@@ -97,11 +98,11 @@ import Testing
         let ids = keys.map { script.ask(.transact(if: [($0, nil)], [($0, "1")]), at: NodeID(1)) }
         script.settle()
         #expect(ids.allSatisfy { script.answers[$0]?.holds == true })
-        // The writes of the first are not chosen yet when the second register leaves.
+        // The first transaction's writes are not chosen yet when the second transaction record is sent.
         #expect(registers.listed == [1, 5])
     }
 
-    /// What the next register lists is not chosen with this one.
+    /// The transactions in the next transaction record are not chosen together with this one.
     @Test func `a transaction is answered only with the register that lists it`() {
         let script = Script()
         script.elect()
@@ -140,7 +141,7 @@ import Testing
         #expect(script.stores[NodeID(3)]?.register == script.stores[NodeID(2)]?.register)
     }
 
-    /// The transaction of a client that gave up long ago would take effect after some later election.
+    /// Otherwise the transaction of a client that gave up long ago would take effect after some later election.
     @Test func `what only the register of a returning member lists is soon forgotten`() {
         let script = Script()
         script.elect()
@@ -160,7 +161,7 @@ import Testing
         #expect(script.read(x, y) == [nil, nil])
     }
 
-    /// Only the member that is away and the one that can't read its register know the transaction.
+    /// Only the member that is down and the one that cannot read its transaction record know the transaction.
     @Test func `a leader that has seen too few registers answers nothing`() {
         let script = Script()
         script.elect()

@@ -1,8 +1,8 @@
 import Foundation
 import Testing
 
-/// Plays each story and compares what happens with its file. The files are there to be read; a changed rule shows as
-/// changed lines.
+/// Runs each story and compares its transcript with its file. The files are meant to be read, and a changed rule shows
+/// as changed lines.
 @Suite struct TranscriptTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Transcripts")
     private static let legend = """

@@ -3,7 +3,7 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// A damaged record of which no other member can tell.
+/// A corrupt record that no other member can supply.
 @Suite struct UnansweredDamageTests {
     @Test func `whoever asks for it in vain learns that it is damaged, and others are served`() throws {
         let script = Script(nodes: 1, members: [1])

@@ -3,7 +3,8 @@ import KVReplication
 import KVSimulator
 import Testing
 
-/// The checker of long histories must see what is wrong, and nothing where all is well: histories made by hand.
+/// The checker of long histories must detect violations, and report none in valid histories. The histories are
+/// handcrafted.
 @Suite struct VersionChainTests {
     private func version(_ sequence: UInt64) -> Version {
         Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
@@ -133,7 +134,7 @@ import Testing
         #expect(findings([put, gone, call(3, .get(x), 13, 14, value("1", 1))]).count == 1)
     }
 
-    /// What the full search calls fine is fine for the chain too, in every history that simulations make.
+    /// The chain checker accepts every simulated history that the full search accepts.
     @Test func simulatedHistoriesAreFine() {
         for seed in 300..<310 as Range<UInt64> {
             let verdict = HistoryVerdict(Simulation(seed: seed).run().history)

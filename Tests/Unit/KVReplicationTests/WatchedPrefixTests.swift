@@ -20,7 +20,7 @@ import Testing
         return machine.changes(after: version, prefix: prefix, limit: 99, now: script.now, store: store)
     }
 
-    /// The watched keys in the answer, and its end; `nil` if changes were lost.
+    /// The watched keys in the response, and its end; `nil` if changes were lost.
     private func keys(of prefix: [UInt8] = prefix, after version: Version?) throws -> ([String], upTo: Version)? {
         guard case .told(let changes, let upTo) = try changes(of: prefix, after: version) else { return nil }
         return (changes.filter { $0.key.hasPrefix(prefix) }.map(\.key.description), upTo)

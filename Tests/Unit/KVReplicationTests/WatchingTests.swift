@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVReplication
 
-/// Tests what a leader reports of its changes: the log by itself, and where it ends. The simulator checks that whole
+/// Tests the changes that a leader reports: the log in isolation, and where it ends. The simulator checks that whole
 /// replica groups report every change.
 @Suite struct WatchingTests {
     private static let ballot = Ballot(counter: 3, node: NodeID(1))
@@ -31,15 +31,15 @@ import Testing
         #expect(log.changes(after: Self.version(6), limit: 10).changes.map(\.record.version) == [Self.version(7)])
     }
 
-    /// The case of seed 17980481234 of `swarm`: a record that only its leader has is damaged there, and repaired with
-    /// the older one that all others have. Watchers must not be told of it.
+    /// The case of seed 17980481234 of `swarm`: a record that only its leader has is corrupted there, and repaired with
+    /// the older one that all other members have. That must not be reported to watchers.
     @Test func whatADamagedRecordGaveWayToIsNotTold() throws {
         let key = try Key("k")
         var recent = RecentChanges(capacity: 8, newest: .zero)
         recent.record(key, from: nil, to: Self.version(1))
         recent.record(key, from: Self.version(1), to: Self.version(5))
         #expect(recent.changed(after: Self.version(2)).map(\.hasSteppedBack) == [false])
-        // Nothing is recorded when it is damaged.
+        // Nothing is recorded when the record is corrupted.
         recent.record(key, from: .zero, to: Self.version(1))
         #expect(recent.changed(after: Self.version(2)).map(\.hasSteppedBack) == [true])
         recent.record(key, from: Self.version(1), to: Self.version(6))
@@ -95,7 +95,7 @@ import Testing
         #expect((recent.completeAfter ?? .zero) >= Self.version(20, of: next))
     }
 
-    /// What was chosen and forgotten before this node joined can't be told by it.
+    /// This node cannot report changes that were chosen and forgotten before it joined.
     @Test func afterAWipeChangesAreCompleteFromTheNextBallotOn() {
         var recent = RecentChanges(capacity: 4, newest: Self.version(.max))
         recent.wipe()
@@ -106,7 +106,7 @@ import Testing
         #expect(recent.completeAfter == Self.version(0, of: next))
     }
 
-    /// What a later leader wrote may have replaced the last change of the one before, which then left no gap.
+    /// A later leader's write may have replaced the previous leader's last change, which then left no gap.
     @Test func theChangesOfOneLeaderCanBeWholeThoseOfTwoCannot() {
         let (next, last) = (Ballot(counter: 4, node: NodeID(2)), Ballot(counter: 5, node: NodeID(1)))
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
@@ -117,7 +117,8 @@ import Testing
         #expect(recent.isWhole(after: Self.version(0, of: next), under: last))
     }
 
-    /// Others had it when this node began to lead, and it wrote the key before it had got it.
+    /// Other members had the change when this node became leader, and it wrote the key before it had received the
+    /// change.
     @Test func aChangeThatWasNeverStoredHereIsMissing() {
         let next = Ballot(counter: 4, node: NodeID(2))
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
@@ -130,7 +131,7 @@ import Testing
 
     // MARK: - After an election
 
-    /// The current leader's answer to a watcher that knows everything up to `version`.
+    /// The current leader's response to a watcher that knows everything up to `version`.
     private func changes(_ script: Script, after version: Version?) throws -> Changes {
         let leader = try #require(script.leader)
         let store = try #require(script.stores[leader])
@@ -165,7 +166,7 @@ import Testing
         #expect(Self.values(try changes(script, after: position)) == ["1", "2", "3", "deleted", "4", "5"])
     }
 
-    /// The value that took its place says nothing of it.
+    /// The value that replaced the change does not reveal it.
     @Test func aNewLeaderThatMayHaveMissedAChangeSaysSo() throws {
         let script = Script()
         let position = try begin(script)
@@ -184,7 +185,7 @@ import Testing
         #expect(Self.values(try changes(script, after: upTo)) == [])
     }
 
-    /// A replacement in progress may never be chosen: it is not reported, but the change that it replaces is.
+    /// A replacement in progress may never be chosen. It is not reported, but the change that it replaces is.
     @Test func whatIsInFlightHidesNothing() throws {
         let script = Script()
         let position = try begin(script)
@@ -200,7 +201,7 @@ import Testing
         #expect(Self.values(try changes(script, after: position)) == ["one", "two"])
     }
 
-    // MARK: - Versions that nobody gave
+    // MARK: - Versions that no leader assigned
 
     @Test func aVersionOfALeaderThatNeverWasIsLost() throws {
         let script = Script()
@@ -212,7 +213,7 @@ import Testing
         #expect(script.leader == NodeID(1))
     }
 
-    /// A leader that was deposed must not take its successor for made up.
+    /// A deposed leader must not treat its successor's versions as invented.
     @Test func aLeaderThatNobodyFollowsDoubtsItself() throws {
         let script = Script()
         let position = try begin(script)

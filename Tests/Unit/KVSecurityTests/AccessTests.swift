@@ -4,7 +4,7 @@ import Logging
 import Testing
 
 @Suite struct AccessTests {
-    /// Gives `body` a folder and a file with tokens in it.
+    /// Passes `body` a directory with a token file.
     private static func withTokens(
         _ rights: [(String, Grant.Rights, String?)], _ body: (SecurityFolder, [String: String]) async throws -> Void
     ) async throws {
@@ -50,7 +50,7 @@ import Testing
                 #expect(throws: AccessControl.Refusal.wrong) { try access.grant(authorization: "Bearer \(token)") }
                 #expect(access.grantIfRight(authorization: "Bearer \(token)") == nil)
             }
-            // After many of them, nobody is told any more whether a token was wrong; right ones go on.
+            // After many failures, responses no longer reveal whether a token was wrong. Valid tokens keep working.
             for _ in 0..<200 {
                 #expect(throws: AccessControl.Refusal.self) { try access.grant(authorization: "Bearer nobody.0") }
             }

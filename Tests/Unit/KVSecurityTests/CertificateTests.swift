@@ -22,7 +22,7 @@ import Testing
             #expect(certificates.end > Date(timeIntervalSinceNow: 700 * 24 * 3_600))
             #expect(try !folder.makeCertificate(member))
             #expect(try folder.makeCertificate(member, anew: true))
-            // Nothing is left over, and the authority is the first.
+            // Nothing is left over, and the CA is still the first one.
             let authority = try Data(contentsOf: URL(fileURLWithPath: folder.path + "/ca.crt"))
             try folder.makeAuthority(cluster: "other")
             #expect(try Data(contentsOf: URL(fileURLWithPath: folder.path + "/ca.crt")) == authority)

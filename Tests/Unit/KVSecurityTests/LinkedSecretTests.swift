@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVSecurity
 
-/// Kubernetes links each file of a secret into a folder, which it replaces as a whole when the secret changes.
+/// Kubernetes links each file of a secret into a directory, which it replaces as a whole when the secret changes.
 @Suite struct LinkedSecretTests {
     @Test(.timeLimit(.minutes(1))) func `tokens count and stop counting when the link is swapped`() async throws {
         let folder = NSTemporaryDirectory() + "kv-linked-\(UUID())"

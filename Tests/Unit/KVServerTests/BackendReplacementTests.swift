@@ -28,8 +28,8 @@ import Testing
 
     // MARK: Waiting
 
-    /// Waits with a clock and answers of the test's own; each answer takes a second.
-    /// - Returns: what was told, and after how many answers the wait was over.
+    /// Waits with the test's own clock and responses. Each response takes a second.
+    /// - Returns: the messages that were reported, and the number of responses until the wait ended.
     private func wait(_ answers: [String?], proof: Duration) async throws -> (told: [String], asked: Int) {
         var now = ContinuousClock.now
         var told: [String] = []

@@ -161,7 +161,7 @@ import Testing
         #expect(try FolderMarker.type(of: folder.path) == new)
     }
 
-    /// Like a plugin, it does not say which files are its own.
+    /// Like a plugin, this backend does not declare which files are its own.
     private var opaque: [BackendFactory] {
         BackendRegistry.standard.map { $0.type == "sqlite" ? $0.owning(.unknown) : $0 }
     }

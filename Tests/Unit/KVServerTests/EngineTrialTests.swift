@@ -5,9 +5,9 @@ import Testing
 
 @testable import KVServer
 
-/// A new engine is tried beside the data of the one before.
+/// A new backend is tried alongside the previous backend's data.
 @Suite struct EngineTrialTests {
-    /// A data folder in which an earlier trial was interrupted.
+    /// A data directory in which an earlier trial was interrupted.
     private func withFolder(_ body: (_ path: String, _ trial: String) throws -> Void) throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "kv-trial-\(UUID().uuidString)").path
         let trial = "\(folder)/.kv/trial"

@@ -29,7 +29,7 @@ import Testing
             .nodes
     }
 
-    /// What is left after the eighth for deletes.
+    /// The part of the reserve that remains after the eighth for deletes.
     private func bytesForValues(_ nodes: [NodeConfiguration]) -> Int { Reserves(nodes).journal / 8 * 7 }
 
     @Test(arguments: [1 << 10, 1 << 16, 1 << 20, 8 << 20, 64 << 20])

@@ -7,9 +7,9 @@ import NIOCore
 import NIOPosix
 import Testing
 
-/// A cluster inside a program of one's own, as the library's page shows it.
+/// A cluster inside an application, as the library's documentation shows it.
 @Suite struct ServerTests {
-    /// An engine that nobody but this test knows.
+    /// A backend that only this test knows.
     private static let engine: BackendFactory = {
         let memory = BackendRegistry.standard.first { $0.type == "memory" }
         return BackendFactory(type: "own", summary: "an engine of one's own") { context throws(StorageError) in

@@ -12,7 +12,7 @@ private final class Stores: Sendable {
     typealias Filter = @Sendable (_ path: String, [StorageOperation]) throws(StorageError) -> [StorageOperation]
 
     let stores = Mutex<[String: FakeBackend]>([:])
-    /// Decides what reaches a store.
+    /// Decides which operations reach a store.
     let filter = Mutex<Filter?>(nil)
 
     /// Called before a store is opened again.

@@ -7,7 +7,7 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// Room that is kept for a full disk.
+/// The space that is reserved for a full disk.
 @Suite(.timeLimit(.minutes(1))) struct BallastTests {
     private static let roomy = DiskRoom(total: 1 << 40, bytes: 1 << 40, files: 1 << 20)
 
@@ -52,7 +52,7 @@ import Testing
         let folder = try folder(disk)
         folder.ballast.fill()
         #expect(try pieces(disk) == count)
-        // Values get half of it at most, deletes all.
+        // Values get at most half of the ballast, and deletes get all of it.
         while folder.ballast.give(keepingHalf: true) {}
         #expect(try pieces(disk) == count / 2)
         while folder.ballast.give() {}
@@ -73,7 +73,7 @@ import Testing
             folder.ballast.fill()
             #expect(folder.ballast.isShort)
         }
-        // Room inside the engine's files is as good.
+        // Reusable space inside the backend's files counts too.
         folder.ballast.fill(reusable: 64 << 20)
         #expect(!folder.ballast.isShort)
         #expect(try pieces(disk) == 28)
@@ -262,7 +262,7 @@ import Testing
         #expect(try pieces(disk) == 32)
     }
 
-    /// Simulates a disk that has room for a few deletes at a time.
+    /// Simulates a disk that has space for a few deletes at a time.
     @Test func `deletes go in smaller and smaller batches until the disk has room for one`() throws {
         let backend = FakeBackend()
         let events = EventQueue()
@@ -296,7 +296,7 @@ import Testing
         journal.close()
     }
 
-    /// Simulates a disk whose remaining space another program has taken.
+    /// Simulates a disk whose remaining space another process has taken.
     @Test func `the journal goes on in a short segment where a whole one has no room`() throws {
         let place = try TestFolder(isCreated: false)
         let disk = TightDisk(limit: 512 << 10)
@@ -316,11 +316,11 @@ import Testing
         try write(1, to: try journal(folder).0)
         let (second, entries) = try journal(folder)
         #expect(entries == 1 && second.segmentCount == 2)
-        // All of that room, less a short segment for partly used blocks.
+        // All of that space, minus a short segment for partly used blocks.
         let unusedKibibytes = 2_048 - Int(second.bytes >> 10)
         #expect(128...136 ~= unusedKibibytes)
         try write(2, to: second)
-        // Files with holes have all their room again before they are written.
+        // Files with holes get all their space allocated again before they are written.
         let (third, found) = try journal(folder)
         #expect(found == 2)
         try third.release(upTo: 2)
@@ -333,7 +333,7 @@ import Testing
     }
 }
 
-/// The real disk, with limited room for the files in one folder.
+/// The real disk, with limited space for the files in one directory.
 private struct TightDisk: StorageDisk {
     let limit: Int
     private let disk = SystemDisk()

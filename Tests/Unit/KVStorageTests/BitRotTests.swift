@@ -5,9 +5,9 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// Bytes change on the disk, or files go back to what they were.
+/// Bytes change on the disk, or files revert to an earlier state.
 @Suite(.timeLimit(.minutes(4))) struct BitRotTests {
-    /// A folder after three flushes' worth of writes, the last of which the backend lacks.
+    /// A directory after three flushes' worth of writes, the last of which the backend lacks.
     struct Fixture {
         let world: StorageWorld
         let image: DiskImage
@@ -23,7 +23,7 @@ import Testing
             image = world.disk.state.withLock { $0.image }
         }
 
-        /// The position that is found in `image`, or why it is refused.
+        /// Returns the position that is found in `image`, or throws the reason why it is rejected.
         func open(_ image: DiskImage, content: FakeBackend.Content? = nil, from position: UInt64) throws -> UInt64 {
             let backend = world.backend.reopened()
             if let content { backend.state.withLock { $0.content = content } }
@@ -43,7 +43,7 @@ import Testing
             guard let id = fixture.image.id(of: path), let bytes = fixture.image.contents[id]?.disk,
                 let last = bytes.lastIndex(where: { $0 != 0 })
             else { continue }
-            // Most of a segment's header is nothing but zeros that nobody reads.
+            // Most of a segment's header is zeros that are never read.
             for offset in 0...min(last + 16, bytes.count - 1) where !(80..<SegmentHeader.length).contains(offset) {
                 var image = fixture.image
                 let bit = UInt8(1) << UInt8.random(in: 0..<8, using: &randomness)

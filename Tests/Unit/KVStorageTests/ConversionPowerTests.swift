@@ -5,8 +5,8 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// Cuts the power while a conversion switches folders. The engines keep their data at once; the journal, the markers
-/// and the notes are as durable as the conversion made them.
+/// Cuts the power while a conversion switches directories. The backends' data is durable immediately. The journal, the
+/// markers and the notes are only as durable as the conversion made them.
 @Suite struct ConversionPowerTests {
     private struct Content: Equatable {
         var identity: UInt64
@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    /// Leaves disk and engine as they are.
+    /// Leaves the disk and the backend unchanged.
     private func content(_ path: String, _ type: String, _ engine: FakeEngine, _ image: DiskImage) throws -> Content {
         try withStorage(path, type, engine.backend.reopened(), SimulatedDisk(image)) { storage, folder in
             var content = Content(

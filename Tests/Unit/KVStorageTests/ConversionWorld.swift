@@ -7,10 +7,10 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// The content of a fake engine, over many opens.
+/// The content of a fake backend, which persists across opens.
 final class FakeEngine {
     private(set) var backend: FakeBackend
-    /// What reaches the engine of an operation; `nil` loses it.
+    /// Changes an operation before it reaches the backend; `nil` drops it.
     var altering: ((StorageOperation) -> StorageOperation?)?
 
     init(durable: Bool = true) { backend = FakeBackend(durable: durable) }
@@ -20,13 +20,13 @@ final class FakeEngine {
         return altering.map { AlteringBackend(backend, $0) } ?? backend
     }
 
-    /// Changes the content behind the storage's back.
+    /// Changes the content without the storage's knowledge.
     func change(_ body: (inout FakeBackend.Content) -> Void) { backend.state.withLock { body(&$0.content) } }
 }
 
-/// An engine that says it stored what it was given, and stored something else.
+/// A backend that reports success, but stores something other than its input.
 ///
-/// `nonisolated(unsafe)`: a test sets the closure before it opens the engine, and leaves it alone.
+/// `nonisolated(unsafe)`: a test sets the closure before it opens the backend, and does not change it afterwards.
 private final class AlteringBackend: StorageBackend {
     private let backend: FakeBackend
     private nonisolated(unsafe) let altering: (StorageOperation) -> StorageOperation?
@@ -48,7 +48,7 @@ private final class AlteringBackend: StorageBackend {
     func destroy() throws(StorageError) { try backend.destroy() }
 }
 
-/// A node's folder of the type `old`, filled, and an absent one of the type `new`.
+/// A node's filled directory of the type `old`, and a missing one of the type `new`.
 final class ConversionWorld {
     struct Content: Equatable {
         var identity: UInt64
@@ -123,7 +123,7 @@ final class ConversionWorld {
         ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
     }
 
-    /// Everything below a folder by name, so that a test can see that nothing was touched.
+    /// The names of everything below a directory, so that a test can check that nothing was touched.
     func listing(_ path: String) -> [String] {
         (FileManager.default.subpaths(atPath: path) ?? []).filter { !$0.hasSuffix("lock") }.sorted()
     }
@@ -145,7 +145,7 @@ func code(_ body: () throws -> Void) -> StorageError.Code? {
     }
 }
 
-/// Whether a folder can be opened, which is then closed again.
+/// Whether a directory can be opened. It is then closed again.
 func opens(_ path: String, _ type: String) -> Bool {
     code { try DataFolder(path: path, backendType: type).release() } == nil
 }

@@ -5,13 +5,13 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// Records every moment during a call of the disk or an operation of the backend: the stored data, and what had been
-/// promised.
+/// Records every moment during a disk call or a backend operation: the stored data, and the entries that had been
+/// acknowledged.
 final class CrashRecorder: Sendable {
     struct Moment: Sendable {
         var image: DiskImage
         var content: FakeBackend.Content
-        /// What the flusher may have been doing at the same time.
+        /// The job that the flusher may have been running at the same time.
         var job: FlushJob?
         var acknowledged: UInt64
     }
@@ -42,7 +42,7 @@ final class CrashRecorder: Sendable {
         moments.withLock { $0.acknowledged = max($0.acknowledged, position) }
     }
 
-    /// The job that is being flushed: until the next call, a crash may leave any part of it behind.
+    /// Sets the job that is being flushed. Until the next call, a crash may leave any part of it behind.
     func flushing(_ job: FlushJob?) { moments.withLock { $0.job = job } }
 
     func record(_ image: DiskImage) {
@@ -67,8 +67,8 @@ final class CrashRecorder: Sendable {
     }
 }
 
-/// Opens the state after crashes and compares it with the promises: every acknowledged entry is there, and the content
-/// is exactly a prefix of the staged entries, in records, states, metadata and digests.
+/// Opens the state after crashes and checks the guarantees: every acknowledged entry is there, and the content is
+/// exactly a prefix of the staged entries, in records, states, metadata and digests.
 struct CrashChecker {
     static let partitions = 2
     static let folder = "/data"
@@ -108,12 +108,12 @@ struct CrashChecker {
         kind = world.backend
     }
 
-    /// Opens after each power cut that `moment` may have suffered.
+    /// Opens the storage after each power cut that is possible at `moment`.
     mutating func check(_ moment: CrashRecorder.Moment, drawn: Int, _ randomness: inout Randomness) throws {
         for image in moment.image.crashes(drawn: drawn, &randomness) {
             let backend = backend(moment, &randomness)
             let disk = try check(image, backend, from: moment.acknowledged)
-            // Opening writes too, and the power may go again meanwhile.
+            // Opening also writes, and the power may fail again while it does.
             guard randomness.oneIn(3), let again = disk.randomElement(using: &randomness) else { continue }
             _ = try check(again.crashed(&randomness), backend.reopened(), from: moment.acknowledged)
         }
@@ -130,7 +130,7 @@ struct CrashChecker {
         return backend.reopened()
     }
 
-    /// Opens, compares, lets go; returns the moments at which the power may go while it opens.
+    /// Opens, compares and closes. Returns the moments during the open at which the power may fail.
     private mutating func check(
         _ image: DiskImage, _ backend: FakeBackend, from acknowledged: UInt64
     ) throws -> [DiskImage] {
@@ -168,7 +168,7 @@ struct CrashChecker {
     }
 }
 
-/// What a disk held at each of its calls.
+/// The content of a disk at each of its calls.
 private final class ImageRecorder: Sendable {
     private let images = Mutex<[DiskImage]>([])
 

@@ -6,7 +6,7 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct CrashTests {
-    /// What a crash may leave of a batch: all or nothing, its beginning, any part of it.
+    /// The part of a batch that a crash may leave: all or nothing, a prefix, or any subset.
     enum Batches: CaseIterable {
         case atomic
         case ordered
@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    /// Short lives of a storage; each ends with whatever is then under way.
+    /// Short runs of a storage. Each ends with whatever work is then in progress.
     static let scripts: [(name: String, actions: [StorageWorld.Action])] = [
         (
             "the first entries",
@@ -52,7 +52,7 @@ import Testing
         ),
     ]
 
-    /// Segments are used again while entries go on: the stale content of each is the danger.
+    /// Segments are reused while entries keep arriving. The risk is each segment's stale content.
     static var recycling: [StorageWorld.Action] {
         var actions: [StorageWorld.Action] = []
         for round in 0..<14 {
@@ -79,7 +79,7 @@ import Testing
         try world.run(Self.scripts[index].actions)
         var states = 0
         for moment in world.recorder.takeAll() {
-            // The system lives on: what no sync reached is still there to be read.
+            // The operating system keeps running, so unsynced data can still be read.
             let backend = CrashChecker(world).backend(moment, &randomness)
             let next = try StorageWorld(
                 moment.image, backend: backend, contents: world.contents, acknowledged: moment.acknowledged)
@@ -91,7 +91,7 @@ import Testing
             let end = CrashRecorder.Moment(
                 image: last.image, content: last.content, job: nil, acknowledged: next.acknowledged)
             try checker.check(end, drawn: 2, &randomness)
-            // The power may also go while the next process opens what the first one left.
+            // The power may also fail while the next process opens the state that the first one left.
             for moment in moments where randomness.oneIn(4) { try checker.check(moment, drawn: 1, &randomness) }
             states += checker.states
         }
@@ -125,7 +125,7 @@ import Testing
                 try checker.check(moment, drawn: 1, &randomness)
             }
             states += checker.states
-            // One of them is what happened; life goes on from there.
+            // Picks one of the crashes as the real one, and continues from there.
             let moment = moments[Int.random(in: moments.count / 2..<moments.count, using: &randomness)]
             world = try Self.goOn(world, moment, &randomness)
         }
@@ -144,7 +144,7 @@ import Testing
         print("crash states: \(checker.states) (\(name), \(moments.count) steps)")
     }
 
-    /// A new process on what one of the crashes left.
+    /// Starts a new process on the state that one of the crashes left.
     static func goOn(
         _ world: StorageWorld, _ moment: CrashRecorder.Moment, _ randomness: inout Randomness
     ) throws -> StorageWorld {
@@ -155,7 +155,7 @@ import Testing
     }
 
     static func actions(_ count: Int, _ randomness: inout Randomness) -> [StorageWorld.Action] {
-        // Some disks are slow: then much is staged between two steps of the journal.
+        // Some disks are slow, so that many entries are staged between two steps of the journal.
         let slowness = [2, 4, 12][Int.random(in: 0..<3, using: &randomness)]
         return (0..<count).map { _ in
             let partition = Int.random(in: 0..<CrashChecker.partitions, using: &randomness)

@@ -5,12 +5,12 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// One call of the disk fails, whichever it is.
+/// Each disk call in turn is made to fail.
 @Suite(.timeLimit(.minutes(4))) struct DiskFaultTests {
     static let actions: [StorageWorld.Action] =
         CrashTests.scripts[2].actions + CrashTests.scripts[3].actions + [.restart] + CrashTests.recycling
 
-    /// Runs until the storage can't be opened. `true` when it came to the end.
+    /// Runs until the storage cannot be opened. Returns `true` if it reached the end.
     static func run(_ world: StorageWorld) -> Bool {
         do {
             try world.run(actions)
@@ -32,7 +32,7 @@ import Testing
         var poisoned = 0
         for call in 1...calls {
             var randomness = Randomness(UInt64(call))
-            // A folder that could not even be opened has acknowledged nothing.
+            // A directory that could not even be opened has acknowledged nothing.
             guard let world = try? StorageWorld(failing: call..<call + 1) else { continue }
             _ = Self.run(world)
             if world.storage.failure != nil { poisoned += 1 }
@@ -59,7 +59,7 @@ import Testing
             guard let world = try? StorageWorld(failing: call..<call + length, failure: SimulatedDisk.full),
                 Self.run(world)
             else { continue }
-            // Only a sync that failed is for good: what it left behind is unknown.
+            // Only a failed sync is a permanent failure, because the state that it left is unknown.
             let hasFailedSync = world.disk.state.withLock { $0.hasFailedSync }
             #expect((world.storage.failure == nil) || hasFailedSync, "call \(call): \(world.storage.failure as Any)")
             try world.run([.settle, .settle, .settle, .settle, .settle])
@@ -83,7 +83,7 @@ import Testing
         let world = try StorageWorld()
         try world.run([.put(0, "a"), .settle])
         world.backend.state.withLock { $0.failures = [StorageError(.poisoned, "a commit failed")] }
-        // The journal has the second entry in hand while the flusher fails.
+        // The journal is processing the second entry while the flusher fails.
         try world.run([.tick, .put(0, "b"), .commit, .flusher, .events])
         #expect(world.storage.failure?.code == .poisoned)
         try world.run([.journal, .events, .settle])
@@ -99,7 +99,7 @@ import Testing
         for number in 0..<80 { try world.run([.put(0, "k\(number)"), .commit, .journal, .events]) }
         #expect(world.storage.degradation?.code == .full)
         #expect(world.acknowledged < 230)
-        // Nobody frees space, but the flusher catches up.
+        // No space is freed, but the flusher catches up.
         try world.run([.flusher, .events, .settle])
         #expect(world.acknowledged == 230)
         #expect(world.storage.degradation == nil)

@@ -4,12 +4,12 @@ import Synchronization
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// The real disk, which fails from a chosen changing call on: as if the process had ended there.
+/// The real disk, which fails from a chosen modifying call on, as if the process had crashed there.
 final class FailingDisk: StorageDisk {
     private let disk = SystemDisk()
     private let left: Mutex<Int>
 
-    /// - Parameter calls: changing calls that still work.
+    /// - Parameter calls: the number of modifying calls that still succeed.
     init(after calls: Int) { left = Mutex(calls) }
 
     var hasFailed: Bool { left.withLock { $0 < 0 } }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Data folders that are reached through links.
+/// Data directories that are reached through links.
 @Suite struct FolderPlaceTests {
     private let files = FileManager.default
 

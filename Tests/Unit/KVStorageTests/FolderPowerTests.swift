@@ -5,11 +5,12 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// Ends the process at some call, lets another one resume its work, and then cuts the power: the second one must not
-/// rely on anything that the first one did not make durable.
+/// Crashes the process at some call, lets another one resume its work, and then cuts the power. The second process must
+/// not rely on anything that the first did not make durable.
 @Suite struct FolderPowerTests {
-    /// Every disk that a power cut during `second` may leave, after `first` has ended at its call number `calls`.
-    /// - Returns: `nil` when `first` completed before.
+    /// Every disk image that a power cut during `second` may leave, after `first` has crashed at its call number
+    /// `calls`.
+    /// - Returns: `nil` if `first` completed before that call.
     private func cuts(
         _ start: DiskImage, calls: Int, first: (SimulatedDisk) throws -> Void, second: (SimulatedDisk) throws -> Void
     ) throws -> [DiskImage]? {

@@ -6,7 +6,7 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// One identity, one set of promises: of a converted folder and the one that it became, exactly one goes on.
+/// An identity has one set of promises, so exactly one of a conversion's source and target directories may stay in use.
 @Suite struct HandingOverTests {
     @Test func `a converted folder is not set aside`() throws {
         let world = try ConversionWorld()
@@ -14,7 +14,7 @@ import Testing
         let before = world.listing(world.old.path)
         #expect(code { try DataFolder.setAside(world.old.path) } == .foreign)
         #expect(world.listing(world.old.path) == before)
-        // Nor any further, if it was begun by a program that did not look.
+        // Nor is the move continued if a release without this check began it.
         try world.write(".kv-old-old", DataFolder.asideName, in: world.old.path)
         #expect(code { try DataFolder.setAside(world.old.path) } == .foreign)
         #expect(!opens(world.old.path, "other"))
@@ -26,12 +26,12 @@ import Testing
         let before = try world.content(world.old.path, "old", world.oldEngine)
         #expect(code { try world.convert(to: "memory", engine: FakeEngine(durable: false)) } == .unsupported)
         #expect(try world.content(world.old.path, "old", world.oldEngine) == before)
-        // The folder that was meant for it serves another engine.
+        // The directory that was meant for it can be used for another backend.
         #expect(try world.convert().records == 20)
         #expect(try world.content(world.new.path, "new", world.newEngine) == before)
     }
 
-    /// An engine that doesn't open, as one with options that it refuses.
+    /// A backend that does not open, like one that rejects its options.
     private func convertIntoNone(_ world: ConversionWorld, type: String) throws {
         let target = StorageConversion.Place(path: world.new.path, type: type) { _ throws(StorageError) in
             throw StorageError(.invalid, "the option 'map_bytes' is too small")
@@ -110,7 +110,8 @@ import Testing
         #expect(handedOver > 3)
     }
 
-    /// The old folder is given up, the new one not taken: nothing but the call that was interrupted may take it.
+    /// The old directory is retired, and the new one is not yet claimed. Only the call that was interrupted may claim
+    /// it.
     private func checkOnlyTheSame(_ world: ConversionWorld) throws {
         let before = world.listing(world.new.path)
         #expect(code { try world.convert(to: "other") } == .foreign)
@@ -123,7 +124,7 @@ import Testing
     @Test func `a note that a conversion left behind does not outlive its data`() throws {
         let world = try ConversionWorld()
         try world.convert()
-        // The state is as if the process had ended before the last removal.
+        // The state is as if the process had crashed before the last removal.
         let identity = try DataFolder.marker("\(world.new.path)/.kv/backend", SystemDisk()).identity
         let note = "\(identity) 1 old new \(ConversionWorld.partitions)"
         try world.write(note, DataFolder.convertingName, in: world.new.path)

@@ -34,7 +34,7 @@ import Testing
         #expect(pacing.isDue(at: 100 * Self.second + JournalPacing.interval))
     }
 
-    /// Another thread hands over now, which has run for less.
+    /// A different thread now hands over, and it has run for less time.
     @Test func `times that go back say nothing`() {
         var pacing = pacing(share: 1, entries: 20)
         pacing.looked(occupied: 0, at: 102 * Self.second)

@@ -25,7 +25,7 @@ import Testing
         return journal
     }
 
-    /// Each frame takes more than half of a segment's room.
+    /// Each frame takes more than half of a segment's capacity.
     private func write(_ journal: Journal, frames: Int) throws {
         for _ in 0..<frames {
             try JournalTests.write(journal, JournalTests.frames(from: journal.durable + 1, [1], padding: 3_000))

@@ -135,7 +135,7 @@ import Testing
         try Self.write(journal, Self.frames(from: 1, [2]))
         files.state.withLock { $0.failsNextSync = true }
         #expect(throws: StorageError.self) { try Self.write(journal, Self.frames(from: 3, [2])) }
-        // The process restarts; the system still shows pages that it believes to be clean.
+        // The process restarts. The operating system still serves pages that it believes to be clean.
         let found = try Self.recover(files)
         #expect(found.recovery.lastPosition == 4)
         for seed in 0..<8 {

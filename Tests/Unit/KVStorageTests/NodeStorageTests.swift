@@ -162,7 +162,7 @@ import Testing
         #expect(try storage.everything(partition).isEmpty)
         #expect(storage.state(of: partition) == .empty)
         #expect(storage.digest(of: partition) == PartitionDigest())
-        // An older version than before the wipe, while the wipe is on its way.
+        // An older version than before the wipe, while the wipe is in flight.
         backend.isHeld.update { $0 = true }
         storage.tick(nowMilliseconds: storage.nowMilliseconds + 1000)
         try storage.write(partition, try key("k1"), 1, "new")
@@ -193,7 +193,7 @@ import Testing
         #expect(storage.digest(of: partition) == digest(of: try storage.everything(partition)))
         fixture.sync()
         fixture.crash()
-        // The journal replays the repair over the damaged record.
+        // The journal replays the repair over the corrupt record.
         let again = try StorageFixture(place, backend: backend.reopened())
         #expect(try again.storage.read(partition, broken)?.version.sequence == 5)
         #expect(again.storage.digest(of: partition) == digest(of: try again.storage.everything(partition)))
@@ -225,7 +225,7 @@ import Testing
         let storage = fixture.storage
         var now: UInt64 = 1_000
         storage.tick(nowMilliseconds: now)
-        /// Flushes what is staged in a flush that takes `duration`.
+        /// Flushes the staged changes in a flush that takes `duration`.
         func flush(taking duration: UInt64) throws {
             storage.tick(nowMilliseconds: now)
             #expect(storage.view.isFlushing)
@@ -295,7 +295,7 @@ import Testing
         #expect(try world.storage.statistics().backend.keys == 0)
         _ = world.storage.flusher.step()
         #expect(try world.storage.statistics().backend.keys == 2)
-        // The engine is not asked again within the same second.
+        // The backend is not queried again within the same second.
         #expect(world.storage.flusher.step() == .idle)
     }
 

@@ -5,7 +5,7 @@ import Testing
 @testable import KVStorage
 
 @Suite struct OverlaySortingTests {
-    /// Few different bytes and lengths, so that keys share beginnings, are beginnings of others, and end in zeros.
+    /// Few different bytes and lengths, so that keys share prefixes, are prefixes of other keys, and end in zeros.
     @Test(arguments: [[], Array("a beginning/".utf8), [0, 0, 0, 0, 0, 0, 0, 0, 0]])
     func `entries come in order of keys, whatever the keys share`(beginning: [UInt8]) {
         var random = Randomness(11)

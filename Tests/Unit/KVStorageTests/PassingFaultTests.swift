@@ -6,7 +6,7 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// What passes by itself is taken up again by the running process.
+/// The running process recovers from transient faults.
 @Suite struct PassingFaultTests {
     private let place: TestFolder
     private let partition = PartitionID(1)
@@ -134,11 +134,11 @@ import Testing
         let backend = FakeBackend()
         var settings = StorageFixture.small
         settings.reserveBytes = 100
-        // It reports no size, so the backend's figure applies.
+        // The disk reports no size, so the backend's value applies.
         let fixture = try StorageFixture(place, disk: SimulatedDisk(), backend: backend, settings: settings)
         let storage = fixture.storage
         var now: UInt64 = 0
-        /// What the storage makes of these figures.
+        /// Lets the storage evaluate these statistics.
         func look(free: UInt64, reusable: UInt64, notice: String = "") throws {
             backend.state.withLock {
                 $0.figures = BackendStatistics(

@@ -6,7 +6,7 @@ import Testing
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// The registers of transactions: as durable as records, and no records.
+/// Transaction records are as durable as ordinary records, but are kept apart from them.
 @Suite(.timeLimit(.minutes(4))) struct RegisterTests {
     private let place: TestFolder
     private let partition = PartitionID(1)
@@ -41,7 +41,7 @@ import Testing
             for index in bytes.indices {
                 more = bytes
                 more[index] ^= 0x41
-                // Some flips make another register, none stops the process.
+                // Some flips produce a different transaction record, but none crashes the process.
                 let changed = more.withUnsafeBytes { RegisterCodec.decode($0) }
                 #expect(changed != register)
             }
@@ -131,7 +131,8 @@ import Testing
         #expect(found == [keys[0]: "new", keys[1]: "new"])
         #expect(order == order.sorted())
 
-        // Another engine gets all of it: the node goes on with it as a member, and its leader decides.
+        // Another backend gets all of it. The node continues with it as a member, and its leader resolves the
+        // transactions.
         try world.convert()
         #expect(try EngineRegister.register(world.newEngine.open(), partition)?.register.entries == entries)
     }

@@ -20,7 +20,7 @@ import Testing
         return settings
     }
 
-    /// Takes in events until one is what is waited for.
+    /// Handles events until `choose` selects one.
     private func next<Result>(_ fixture: StorageFixture, _ choose: (StorageEvent) -> Result?) -> Result {
         while true {
             let events = fixture.events.wait { events -> [StorageEvent]? in
@@ -45,7 +45,7 @@ import Testing
             if case .damaged(_, let key, let error) = event, error.code == .damaged { key } else { nil }
         }
         #expect(found == bad)
-        // One that began after the flush: it meets all the others.
+        // A pass that began after the flush sees all the other records.
         let pass = next(fixture) { if case .scrubbed(let pass) = $0, pass.records == 49 { pass } else { nil } }
         #expect(pass.damaged == 1)
         #expect(try fixture.storage.statistics().scrub.partitions == StorageFixture.partitions)
@@ -177,7 +177,7 @@ import Testing
             storage.put(partition, key, record(key, 6, "v"), replacing: nil)
             try storage.recomputeDigest(of: partition)
         }
-        // The flush stores the right one although nobody asked for it.
+        // The flush stores the correct record, although nothing requested it.
         fixture.flush()
         fixture.crash()
         let again = try StorageFixture(place, backend: backend.reopened())

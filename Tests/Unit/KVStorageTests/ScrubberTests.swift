@@ -67,7 +67,7 @@ import Testing
         while scrubber.figures.passes < 2 {
             clock.advance(&scrubber)
             let cost = Int(scrubber.figures.records) * Scrubber.recordCost + Int(scrubber.figures.bytes)
-            // One page goes ahead and is paid for afterwards.
+            // One page is read in advance, and charged afterwards.
             let ahead = 300_000 + 64 * Scrubber.recordCost
             #expect(cost <= Int(clock.now) * rate / 1000 + ahead)
         }
@@ -97,7 +97,7 @@ import Testing
             let moving = MovingBackend(backend)
             moving.afterScan.withLock { hook in
                 hook = { [backend] page in
-                    // The page was torn: the entry looked damaged, and is another by now.
+                    // The page was torn, so the entry looked corrupt, and it has since been replaced.
                     guard let index = page.entries.firstIndex(where: { $0.key == key }) else { return page }
                     var page = page
                     page.entries[index].record = nil
@@ -231,7 +231,7 @@ import Testing
     }
 }
 
-/// Tells a scrubber the time, and passes it as fast as it is asked to.
+/// A scrubber's clock, which advances by any requested wait without delay.
 final class ManualClock {
     private(set) var now: UInt64 = 0
 
@@ -253,7 +253,7 @@ final class SharedTime: Sendable {
     let now = Atomic<UInt64>(0)
 }
 
-/// What a scrub reported.
+/// The findings that a scrub reported.
 final class Reports: Sendable {
     private let events = Mutex<[StorageEvent]>([])
 
@@ -279,11 +279,11 @@ final class Reports: Sendable {
     }
 }
 
-/// Another backend, whose pages change or fail on their way to the reader.
+/// Wraps a backend, and changes or fails its pages on their way to the reader.
 final class MovingBackend: StorageBackend {
     let other: FakeBackend
     let afterScan = Mutex<(@Sendable (ScanPage) -> ScanPage)?>(nil)
-    /// Is given the keys that are touched and whether their values are, and says what fails.
+    /// Receives the keys that are accessed and whether their values are, and returns the error to throw, if any.
     let failure = Mutex<(@Sendable ([Key], Bool) -> StorageError?)?>(nil)
 
     init(_ other: FakeBackend) { self.other = other }

@@ -33,7 +33,7 @@ import Testing
         #expect(left == [".kv", ".kv-old-lmdb"])
     }
 
-    /// Readers and writers of a folder leave it unchanged while its content is being set aside.
+    /// Readers and writers of a directory leave it unchanged while its content is being moved aside.
     private func checkUnfinished(_ path: String) throws {
         let files = FileManager.default
         let isUnfinished = try DataFolder.isBeingSetAside(path)
@@ -93,7 +93,7 @@ import Testing
             do { _ = try DataFolder.setAside(place.path, disk) } catch { #expect(disk.hasFailed) }
             wasWhole = !disk.hasFailed
             try checkUnfinished(place.path)
-            // The note of what is intended is the first thing to become durable; before it, nothing has changed.
+            // The intent note is the first thing to become durable. Before that, nothing has changed.
             if try FileManager.default.contentsOfDirectory(atPath: place.path).contains("data.mdb"),
                 try !FileManager.default.contentsOfDirectory(atPath: place.path + "/.kv").contains(DataFolder.asideName)
             {

@@ -2,7 +2,7 @@
 @testable import KVStorage
 
 extension SimulatedDisk {
-    /// A disk with an empty folder for a journal.
+    /// A disk with an empty directory for a journal.
     static func withJournal() -> SimulatedDisk {
         var image = DiskImage()
         image.makeFolder("/journal")

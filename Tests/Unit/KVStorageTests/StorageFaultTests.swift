@@ -118,7 +118,7 @@ import Testing
         backend.isHeld.update { $0 = false }
         fixture.flush()
         #expect(!storage.isOverLimit)
-        // One key over and over takes no memory, but journal.
+        // Rewriting one key repeatedly takes no memory, but it takes journal space.
         backend.isHeld.update { $0 = true }
         for number in 0..<7000 { try storage.write(partition, try key("k"), UInt64(number + 2), "v") }
         #expect(storage.isOverLimit)

@@ -6,7 +6,7 @@ import Synchronization
 @testable import KVSimulatedStorage
 @testable import KVStorage
 
-/// A storage with its folder, and the events of its threads in the order in which they came.
+/// A storage with its directory, and the events of its threads in order of arrival.
 final class StorageFixture {
     static let partitions = 4
     static let seed: UInt64 = 42
@@ -53,7 +53,7 @@ final class StorageFixture {
         }
     }
 
-    /// Commits, and waits until everything is durable or nothing can be any more.
+    /// Commits, and waits until everything is durable or the storage has failed.
     func sync() {
         storage.commit()
         wait { $0.durable == $0.appended || $0.failure != nil }
@@ -71,7 +71,7 @@ final class StorageFixture {
         }
     }
 
-    /// Ends the threads as a crash would.
+    /// Stops the threads as a crash would.
     func crash() { storage.abandon() }
 }
 
@@ -84,7 +84,7 @@ func record(_ key: Key, _ counter: UInt64, _ value: String?) -> Record {
 func key(_ text: String) throws -> Key { try Key(text) }
 
 extension NodeStorage {
-    /// Writes as a machine does, which asks for the version first.
+    /// Writes as a machine does, which reads the version first.
     func write(_ partition: PartitionID, _ key: Key, _ counter: UInt64, _ value: String?) throws {
         put(partition, key, record(key, counter, value), replacing: try version(partition, key))
     }
@@ -101,7 +101,7 @@ extension NodeStorage {
     }
 }
 
-/// What the digest of this content must be.
+/// The expected digest of this content.
 func digest(of content: [Key: Record]) -> PartitionDigest {
     var digest = PartitionDigest()
     for (key, record) in content {

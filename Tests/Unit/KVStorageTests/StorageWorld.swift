@@ -8,7 +8,7 @@ import Testing
 /// One node's storage over a simulated disk, without threads: the test triggers every step of journal and flusher, and
 /// records every moment within a step for `CrashChecker`.
 final class StorageWorld {
-    /// What reads must show after some prefix of what was staged.
+    /// The content that reads must show after some prefix of the staged entries.
     struct Content: Equatable {
         var records: [PartitionID: [Key: Record]] = [:]
         var states: [PartitionID: PartitionState] = [:]
@@ -27,13 +27,13 @@ final class StorageWorld {
         /// One step of the journal, one of the flusher.
         case journal
         case flusher
-        /// Takes in one event, or all that wait.
+        /// Handles one event, or all pending events.
         case event
         case events
-        /// Commits, and takes steps and events until nothing happens any more.
+        /// Commits, and runs steps and events until the storage is idle.
         case settle
         case stop
-        /// The process dies, the system lives on, and a new process opens the folder.
+        /// The process dies, the operating system keeps running, and a new process opens the directory.
         case restart
     }
 
@@ -42,12 +42,12 @@ final class StorageWorld {
     private(set) var backend: FakeBackend
     private(set) var storage: NodeStorage
     private let events: EventQueue
-    /// `contents[n]` is what must be seen after the entries up to position n.
+    /// `contents[n]` is the expected content after the entries up to position n.
     private(set) var contents: [Content]
     private var counter: UInt64
 
-    /// Starts with an empty disk and backend, or opens what is there: a prefix of `contents`, with everything that was
-    /// acknowledged.
+    /// Starts with an empty disk and backend, or opens existing ones. Those must hold a prefix of `contents` that
+    /// includes everything that was acknowledged.
     init(
         _ image: DiskImage = DiskImage(), backend: FakeBackend = FakeBackend(pageLimit: 100),
         contents: [Content] = [Content()], acknowledged: UInt64 = 0, failing: Range<Int> = 0..<0,
@@ -132,7 +132,7 @@ final class StorageWorld {
         backend.state.withLock { $0.observe = { [recorder] in recorder.record(content: $0) } }
         storage = try CrashChecker.open(disk, backend, events)
         let position = try CrashChecker.compare(storage, contents, from: acknowledged)
-        // What was not there any more was never acknowledged: its positions are given again.
+        // The entries that were lost were never acknowledged, so their positions are reused.
         contents.removeSubrange(Int(position) + 1..<contents.count)
         recorder.acknowledge(position)
     }

@@ -78,7 +78,7 @@ import Testing
         #expect(try storage.version(partition, broken) != nil)
         try storage.recomputeDigest(of: partition)
         #expect { try storage.version(partition, broken) } throws: { ($0 as? StorageError)?.code == .damaged }
-        // One that is gone is in the new digest no more either.
+        // A record that is gone is not in the new digest either.
         let lost = try key("c")
         backend.state.withLock { $0.content.records[partition]?[lost] = nil }
         try storage.recomputeDigest(of: partition)

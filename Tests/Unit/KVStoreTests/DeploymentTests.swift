@@ -8,7 +8,7 @@ import ServiceLifecycle
 import Synchronization
 import Testing
 
-/// What a service needs from its node when instances start, stop and leave.
+/// The behavior that a service needs from its node when instances start, stop and leave.
 @Suite(.serialized) struct DeploymentTests {
     private struct Step: Service {
         let work: @Sendable () async throws -> Void

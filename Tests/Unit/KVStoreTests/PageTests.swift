@@ -19,7 +19,7 @@ import UnixSignals
         }
     }
 
-    /// Only compiled, because its addresses are of other machines.
+    /// Only compiled, because its addresses belong to other machines.
     private func serve(name: String, server: any Service, logger: Logger) async throws {
         let members: [StoreNode.Member] = [
             .init("app1", host: "10.0.0.1"), .init("app2", host: "10.0.0.2"), .init("app3", host: "10.0.0.3"),

@@ -74,7 +74,7 @@ final class FaultyBackend: StorageBackend {
         let closed = Atomic(0)
         let readPartitions = Mutex<Set<PartitionID>>([])
 
-        /// Makes the next read of an absent key block. A node answers such reads from memory until it has flushed the
+        /// Makes the next read of an absent key block. A node serves such reads from memory until it has flushed the
         /// creation of their partition, so this first waits until reads of every partition reach the backend.
         func blockReads(of store: StoreClient) async throws {
             readPartitions.withLock { $0 = [] }

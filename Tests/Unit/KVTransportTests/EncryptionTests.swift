@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    /// Each says that it is node 2, in a cluster that has one.
+    /// Each impostor claims to be node 2, in a cluster that has a node 2.
     @Test(arguments: ["no certificate", "of another node", "of another authority"])
     func `nobody else is let in`(impostor: String) async throws {
         let certificates = try Self.certificates(["node1", "node3"])
@@ -65,7 +65,7 @@ import Testing
             switch impostor {
             case "no certificate":
                 let connection = try await BareConnection.open(port: port, group: group)
-                // An alert at most, and the end.
+                // At most a TLS alert, and then the connection closes.
                 #expect(try await connection.exchange([hello(from: 2, to: 1)]).count < 16)
             case "of another node":
                 let other = TestNode(2, certificates: certificates["node3"], group: group)
@@ -77,7 +77,7 @@ import Testing
                 let other = TestNode(2, certificates: strangers["node2"], group: group)
                 _ = try await other.network.start()
                 other.network.update(peers: [node.address(port: port)])
-                // Long enough for some attempts; a right one takes milliseconds.
+                // Long enough for several attempts. A valid one takes milliseconds.
                 try await Task.sleep(for: .milliseconds(500))
                 #expect(other.log.events.isEmpty)
                 await other.network.shutdown()

@@ -6,9 +6,10 @@ import Testing
 
 @testable import KVTransport
 
-/// What released programs said to their peers is read, and written byte for byte: see `Tests/Releases/README.md`.
+/// Checks that the frames that released versions sent to their peers are read, and written again byte for byte. See
+/// `Tests/Releases/README.md`.
 @Suite struct GoldenFrameTests {
-    /// A line of a file: a name for people, and the whole frame in hexadecimal.
+    /// A line of a file: a descriptive name, and the whole frame in hexadecimal.
     struct Golden {
         var name: String
         var bytes: [UInt8]
@@ -80,7 +81,7 @@ import Testing
         }
     }
 
-    /// A message that no golden frame has would be free to change.
+    /// A message without a golden frame could change unnoticed.
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
     func `there is a frame of every message`(level: Int) throws {
         var random = RandomMessages(seed: 1, level: level)

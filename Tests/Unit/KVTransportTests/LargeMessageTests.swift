@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVTransport
 
-/// Large messages arrive whole, and what is small does not wait for them.
+/// Large messages arrive whole, and small messages do not wait for them.
 @Suite(.timeLimit(.minutes(1))) struct LargeMessageTests {
     private static func accept(_ name: String, bytes: Int, sequence: UInt64 = 1) throws -> PeerMessage {
         let key = try Key(name)
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    /// The receiver hears of each small message before the large one is there, which was sent before all of them.
+    /// The receiver gets each small message before the large one, which was sent before all of them.
     @Test func `small messages pass while a large one is under way`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVTransport
 
-/// What a link sends first when it cannot keep up.
+/// The order in which a link sends messages when it cannot keep up.
 @Suite struct OutboxTests {
     private let outbox = PeerOutbox(maximumBytes: 4 << 20, maximumLargeBytes: 64 << 20)
 
@@ -61,7 +61,7 @@ import Testing
         _ = outbox.append([
             large, message(.apply(1..<2, mayWait: false)), message(.apply(1..<2, mayWait: false), partition: 2),
         ])
-        // This one belongs to a later register.
+        // This one belongs to a later transaction record.
         _ = outbox.append([message(.apply(3..<4, mayWait: false))])
         #expect(takeFrame().map(\.flow) == [.partition(PartitionID(2)), .partition(PartitionID(1))])
         #expect(takeLarge() == [large.identity, nil])

@@ -61,7 +61,7 @@ import Testing
                 for _ in 0...random.number(below: 3) {
                     changed[random.number(below: changed.count)] ^= 1 << UInt8(random.number(below: 8))
                 }
-                // Either is right; what counts is that nothing stops the process.
+                // Either result is acceptable, as long as nothing crashes the process.
                 do {
                     let decoded = try decode(changed)
                     #expect(decoded.messages.count + decoded.damaged > 0)
@@ -200,7 +200,7 @@ import Testing
         }
     }
 
-    /// A byte or two can stand for a long key: a frame of them must not fill the memory.
+    /// A byte or two can stand for a long key, so a frame of such references must not exhaust memory.
     @Test func `a frame of nothing but repeated keys is refused`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let key = try Key(String(repeating: "k", count: 480))
@@ -217,7 +217,7 @@ import Testing
         let repeated = content(frames([confirm, confirm])[0]).suffix(9)
         #expect(repeated.first == UInt8(0x80 | 9))
         #expect(throws: PeerCodecError.malformed(.message)) { try decode(Array(repeated)) }
-        // Requests have no header to repeat; and a key can't share more than there is.
+        // Requests have no header to repeat, and a key cannot share more bytes than the previous key has.
         #expect(throws: PeerCodecError.self) {
             try decode(content(frames([confirm])[0]) + [0x80 | 66, 1, 0, 1, 0, 65])
         }

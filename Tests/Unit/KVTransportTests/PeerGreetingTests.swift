@@ -6,7 +6,8 @@ import NIOPosix
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct PeerGreetingTests {
-    /// Starts node 2, which knows node 1 with incarnation 1 and boot 5; shows it a greeting; gives its answer as text.
+    /// Starts node 2, which knows node 1 with incarnation 1 and boot 5. Sends it a greeting, and checks that it is
+    /// rejected for `reason`.
     private func answer(to greeting: ByteBuffer, turnedAway reason: String) async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
@@ -117,7 +118,7 @@ import Testing
                     try await newOut.write(hello(from: 1, to: 2, generation: 2))
                     try await newOut.write(frame([confirm(2)]))
                     _ = await node.log.messages(2)
-                    // Closed by the node; what is written into it leads nowhere.
+                    // The node has closed the old connection, so anything written to it is lost.
                     do {
                         try await oldOut.write(frame([confirm(3)]))
                         while try await oldParts.next() != nil {}
@@ -158,7 +159,7 @@ import Testing
             var settings = PeerNetworkSettings()
             settings.silence = .milliseconds(200)
             settings.ping = .milliseconds(40)
-            // This one is slow to say anything: its pings come too late for the other.
+            // This node is slow to send anything, so its pings come too late for its peer.
             var slow = PeerNetworkSettings()
             slow.ping = .seconds(60)
             slow.silence = .seconds(60)
@@ -180,8 +181,8 @@ import Testing
             let first = TestNode(1, settings: settings, group: group)
             let second = TestNode(2, settings: settings, group: group)
             let (_, port) = try await connect(first, second)
-            // A connection that never identifies itself is closed after the silence timeout; by then the others have
-            // been idle as long.
+            // A connection that never identifies itself is closed after the silence timeout. By then the other
+            // connections have been idle as long.
             for _ in 0..<3 { _ = try await BareConnection.open(port: port, group: group).exchange([]) }
             #expect(first.network.connected == [NodeID(2)])
             #expect(first.log.events.count == 1)
@@ -208,7 +209,7 @@ import Testing
             #expect(second.network.counters.malformed == 23)
             first.send([1], to: 2)
             #expect(rounds(await second.log.messages(1)) == [1])
-            // It may have been turned away before the other one knew it; since they are connected nothing happened.
+            // The node may have been rejected before its peer knew it. Nothing has happened since they connected.
             #expect(first.log.events.count { if case .turnedAway = $0 { false } else { true } } == 1)
             await first.network.shutdown()
             await second.network.shutdown()

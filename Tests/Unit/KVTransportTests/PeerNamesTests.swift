@@ -5,7 +5,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-/// Peers are found although names are slow, fail or lead elsewhere.
+/// Peers are found although name lookups are slow, fail or resolve to another address.
 @Suite(.timeLimit(.minutes(1))) struct PeerNamesTests {
     @Test func `a name that hangs holds up nobody else and is looked up once`() async throws {
         try await withGroup { group in

@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test func `a peer that can't answer yet is not reported as connected`() async throws {
-        // An operation sent on to such a peer would wait for an answer that was dropped.
+        // An operation forwarded to such a peer would wait for a response that was dropped.
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -100,8 +100,8 @@ import Testing
             let (firstPort, secondPort) = try await connect(first, second)
             await second.network.shutdown()
             await first.log.disconnections(from: 2)
-            // There are two connections, and the first to close ends the peering. Messages written to the other one
-            // meanwhile are lost uncounted.
+            // There are two connections, and the first to close ends the peering. Messages that are written to the
+            // second in the meantime are lost without being counted.
             let deadline = ContinuousClock.now + .seconds(30)
             while first.network.counters.dropped == 0, ContinuousClock.now < deadline {
                 first.send([1], to: 2)
@@ -177,13 +177,13 @@ import Testing
             let first = TestNode(1, settings: settings, group: group)
             let second = TestNode(2, group: group)
             _ = try await connect(first, second)
-            // One call holds the lock throughout: the loop can't take anything in between.
+            // One call holds the lock throughout, so the loop cannot take any message in between.
             first.send(0..<1_000, to: 2)
             let dropped = first.network.counters.dropped
             #expect(dropped > 800 && dropped < 1_000)
             let kept = 1_000 - dropped
             #expect(rounds(await second.log.messages(Int(kept))) == Array(0..<kept))
-            // There is room again.
+            // The queue has space again.
             first.send([5_000], to: 2)
             #expect(rounds(await second.log.messages(Int(kept) + 1)).last == 5_000)
             await first.network.shutdown()

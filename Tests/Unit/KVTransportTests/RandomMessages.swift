@@ -7,13 +7,13 @@ struct RandomMessages {
     private var random: SplitMix64
     private let level: Int
 
-    /// - Parameter level: what a cluster of it may say.
+    /// - Parameter level: limits the messages to those that a cluster of this level may send.
     init(seed: UInt64, level: Int = ClusterLevel.newest) {
         random = SplitMix64(seed: seed)
         self.level = level
     }
 
-    /// One message of each case; the variants of what they hold are drawn.
+    /// One message of each case, with random variants of its content.
     mutating func everyCase() -> [PeerMessage] { basicCases() + (level >= 8 ? backupMessages() + watchCases() : []) }
 
     private mutating func watchCases() -> [PeerMessage] {

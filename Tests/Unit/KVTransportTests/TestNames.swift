@@ -5,7 +5,7 @@ import Synchronization
 
 @testable import KVTransport
 
-/// Names whose addresses a test decides. A name that hangs is answered once the test says something else of it.
+/// Host names whose addresses a test decides. A lookup that hangs completes once the test changes the name's entry.
 final class TestNames: Sendable {
     enum Entry: Sendable, Equatable {
         case at(String)
@@ -23,7 +23,7 @@ final class TestNames: Sendable {
         set { entries.withLock { $0[name] = newValue } }
     }
 
-    /// How often a name was looked up, or is being.
+    /// The number of lookups of a name, including those in progress.
     func count(_ name: String) -> Int { asked.withLock { $0[name] ?? 0 } }
 
     func lookUp(_ name: String) -> PeerNames.Answer {
@@ -32,14 +32,14 @@ final class TestNames: Sendable {
             switch self[name] {
             case .at(let address): return PeerNames.literal(address).map { .found([$0]) } ?? .failed("no address")
             case .unknown: return .failed("name or service not known")
-            // It stands for a system call that blocks.
+            // Stands in for a system call that blocks.
             case .hangs: usleep(1_000)
             }
         }
     }
 }
 
-/// What was logged from `notice` on.
+/// The messages logged at level `notice` and above.
 struct LogLines: LogHandler {
     private final class Lines: Sendable {
         let lines = Mutex<[String]>([])

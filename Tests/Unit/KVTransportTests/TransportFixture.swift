@@ -8,7 +8,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-/// Everything that a network reported, and a way to wait for what it will report.
+/// All events that a network has reported, and a way to wait for future ones.
 final class EventLog: Sendable {
     private struct State {
         var events: [PeerEvent] = []
@@ -55,7 +55,7 @@ final class EventLog: Sendable {
         await until { $0.contains { if case .turnedAway(let why) = $0 { why.contains(text) } else { false } } }
     }
 
-    /// Waits for this many messages; gives them in order with the batches that they came in.
+    /// Waits for this many messages, and returns them in order, grouped by the batches that they arrived in.
     func messages(_ count: Int, from node: UInt32 = 1) async -> [[PeerMessage]] {
         let batches: @Sendable ([PeerEvent]) -> [[PeerMessage]] = { events in
             events.compactMap { if case .received(NodeID(node), let messages) = $0 { messages } else { nil } }
@@ -95,7 +95,7 @@ struct TestNode: Sendable {
             node: identity.node, name: identity.name, host: host, port: port, incarnation: incarnation, boot: boot)
     }
 
-    /// A peer that is known but that nobody listens for.
+    /// A known peer whose address has no listener.
     static func unreachable(_ node: UInt32, incarnation: UInt64 = 1, boot: UInt64 = 1) -> PeerAddress {
         PeerAddress(
             node: NodeID(node), name: "node\(node)", host: "127.0.0.1", port: 1, incarnation: incarnation, boot: boot)
@@ -106,7 +106,7 @@ struct TestNode: Sendable {
     }
 }
 
-/// Runs a test with a group of its own, and ends it.
+/// Runs a test with its own event loop group, and then shuts the group down.
 func withGroup(_ body: (MultiThreadedEventLoopGroup) async throws -> Void) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
     do {
@@ -141,7 +141,7 @@ struct BareConnection {
         return BareConnection(channel: channel)
     }
 
-    /// Writes, then reads until the other side closes; gives what it said. A reset counts as a close.
+    /// Writes, then reads until the other side closes, and returns the received bytes. A reset counts as a close.
     func exchange(_ frames: [ByteBuffer]) async throws -> [UInt8] {
         try await channel.executeThenClose { inbound, outbound in
             var answer: [UInt8] = []
@@ -159,7 +159,7 @@ struct BareConnection {
     }
 }
 
-/// A greeting as the wire has it, written independently of the code under test.
+/// A greeting in the wire format, encoded independently of the code under test.
 func hello(
     from node: UInt32, to meant: UInt32, cluster: UInt64 = 7, incarnation: UInt64 = 1, boot: UInt64 = 1,
     generation: UInt64 = 1, version: UInt16 = UInt16(ClusterLevel.oldest)

@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    /// Browsers would otherwise learn of one file from the other, with a round trip for each.
+    /// Browsers would otherwise discover each file from the previous one, with a round trip for each.
     @Test func `the index names every script that the first view needs`() throws {
         var needed: Set<String> = []
         var left = ["main.js"]

@@ -1,7 +1,7 @@
 import Glibc
 
 // Runs the loads in a new directory, and prints the name and the number of operations of each. Tests/Bench/Cost/run
-// starts it under callgrind, and has its counters written at each call of `getppid`, which nothing else calls.
+// starts it under callgrind, which dumps its counters at each call of `getppid`. Nothing else calls that function.
 
 do {
     guard CommandLine.arguments.count == 2 else { throw Failure("usage: kv-cost DIRECTORY") }

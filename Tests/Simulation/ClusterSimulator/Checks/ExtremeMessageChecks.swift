@@ -4,8 +4,8 @@ import KVTestSupport
 
 @testable import KVNode
 
-/// A member that lies can corrupt data, so these runs check only that no process traps, and that every counter can
-/// still grow after a recovery.
+/// A member that sends false data can corrupt the store, so these runs check only that no process traps, and that every
+/// counter can still grow after a recovery.
 enum ExtremeMessageChecks {
     static var all: [Check] { [Check("extreme-messages", noMessageTrapsOrExhaustsACounter)] }
 

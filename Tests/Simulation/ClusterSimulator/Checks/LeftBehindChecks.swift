@@ -5,7 +5,8 @@ import KVProtocols
 @testable import KVNode
 @testable import KVSimulator
 
-/// One node recovers the cluster alone, and the others return with their drives. Times are in simulated microseconds.
+/// One node recovers the cluster alone, and the other nodes return with their drives. Times are in simulated
+/// microseconds.
 struct LeftBehindChecks {
     private static let forever: UInt64 = 600_000_000
 

@@ -39,7 +39,7 @@ enum MoveSpaceChecks {
         for host in cluster.hosts.prefix(failures) { host.crash(downFor: 81_000_000) }
         if failures > 1 {
             time.run(for: 3_000_000)
-            // A recovery keeps a partly copied replica whatever the space, because it may have the newest writes.
+            // A recovery keeps a partly copied replica regardless of free space, because it may have the newest writes.
             time.run(for: 20_000_000) { !cluster.controller.map!.partitions.contains(where: \.isJoint) }
             for host in cluster.hosts.prefix(failures) { host.drive.isAbandoned = true }
             if cluster.controller.call({ $0.health().verdict }) == .failed {

@@ -16,7 +16,7 @@ enum SeedChecks {
             Check("expiry-during-stall") { try run(1_037, .redisEvents) },
             // A lagging node was elected, and restamped more values than its disk could flush.
             Check("sync-on-full-disk") { try run(705, .fullDisks) },
-            // The blocked commands together were a large request, after which all of them were woken again.
+            // The blocked commands added up to a large request, after which all of them were woken again.
             Check("blocked-commands") { try run(960, .fullRedis) },
             // A listing left out a key as expired, while a conditional write from before the expiry was waiting.
             Check("listing-during-renewal") { try run(114, .crashes) },

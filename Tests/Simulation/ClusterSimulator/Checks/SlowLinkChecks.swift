@@ -62,7 +62,7 @@ struct SlowLinkChecks {
 
     private func run(_ seed: UInt64, script: (SimulatedCluster) throws -> Void) throws {
         let result = try SimulatedCluster.run(seed: seed, bandwidth: Self.bandwidth) { cluster in
-            // Preferred leaders take over meanwhile.
+            // Preferred leaders take over during this time.
             cluster.time.run(for: 4_000_000)
             try script(cluster)
         }

@@ -4,8 +4,8 @@ import KVProtocols
 @testable import KVSimulator
 @testable import KVTransport
 
-/// Overloads a healthy cluster, then impairs disks or links without telling the nodes, and then repairs them. A
-/// `StatusOracle` compares the status with the clients' outcomes all the while.
+/// Overloads a healthy cluster, then impairs disks or links without notifying the nodes, and then repairs them.
+/// Throughout, a `StatusOracle` compares the status with the clients' outcomes.
 final class PartialFault {
     enum Kind: CaseIterable {
         case slowDisk, hungDisk, slowBackend, hungBackend, slowReads, fullDisk
@@ -43,7 +43,7 @@ final class PartialFault {
         wait(6_000_000)
     }
 
-    /// In parts, each of which has its own limit of events.
+    /// Runs in slices, each with its own event limit.
     private func wait(_ duration: UInt64) {
         let end = time.now + duration
         while time.now < end, time.violations.isEmpty { time.run(for: min(1_000_000, end - time.now)) }

@@ -4,8 +4,8 @@ import KVProtocols
 @testable import KVController
 @testable import KVSimulator
 
-/// Compares the status with the outcomes of a `SteadyTraffic`: that of the controller after each tick, and that of
-/// every node without a controller.
+/// Compares the outcomes of a `SteadyTraffic` with the controller's status after each tick, or with every node's status
+/// if there is no controller.
 final class StatusOracle {
     /// Empty until a fault begins.
     var culprits: [String] = []
@@ -35,7 +35,8 @@ final class StatusOracle {
 
     func stop() { isRunning = false }
 
-    /// Whether these have gone on for 10 s, without a pause of more than 3 s, and did when the last heartbeats left.
+    /// Whether the failures have lasted for 10 s without a pause of more than 3 s, and were still occurring when the
+    /// last heartbeats were sent.
     private func keepComing(_ failures: [SteadyTraffic.Failure]) -> Bool {
         let failures = failures.prefix { time.now - $0.at > 600_000 }
         guard let last = failures.last?.at, time.now - last < 1_500_000 else { return false }
@@ -62,7 +63,7 @@ final class StatusOracle {
         if health.verdict == .ok { return fail("requests keep failing") }
         guard isSettled else { return }
         if !culprits.contains(where: health.reasons.joined().contains) { fail("the fault is at \(culprits)") }
-        // The other nodes may serve a partition that fails at one which is reported as down or isolated.
+        // A partition that fails at a node reported as down or isolated may still be served by the other nodes.
         let excused = state.nodes.filter {
             [.down, .failed].contains($0.state) || $0.reasonCodes?.contains(ReasonCode(.isolated)) == true
         }.map(\.name)

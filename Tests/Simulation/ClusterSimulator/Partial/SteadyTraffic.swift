@@ -12,7 +12,7 @@ final class SteadyTraffic: @unchecked Sendable {
         let partition: Int
     }
 
-    /// Adds requests that fail through their clients' own doing.
+    /// Adds requests whose failures are caused by their own clients.
     var isHeavy = false
     /// Oldest first.
     private(set) var failures: [Failure] = []

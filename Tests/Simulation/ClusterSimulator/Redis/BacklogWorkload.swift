@@ -8,7 +8,7 @@ import KVRedisCommands
 /// to finish that although the disks stay full. No element is delivered twice, and only an uncertain pop loses one.
 final class BacklogWorkload: RedisWorkload {
     private static let length = 200
-    /// Of what the journal's reserve takes of values, less a margin for the transactions that have begun.
+    /// Half of the volume of values that the journal's reserve can hold, minus a margin for transactions in progress.
     private static let halfReserve = (22 << 20) / SpaceScenario.scale
 
     private unowned let clients: RedisClients
@@ -18,7 +18,7 @@ final class BacklogWorkload: RedisWorkload {
 
     init(_ clients: RedisClients) { (self.clients, time) = (clients, clients.time) }
 
-    /// Call before the faults. A calm cluster needs no second attempt, which would add an element twice.
+    /// Call before the faults. A healthy cluster needs no retry, which would add an element twice.
     func fill() {
         let jobs = (0..<Self.length).map { "job\($0)" }.joined(separator: " ")
         let entries = (1...20).map { "XADD feed \($0) a \($0)" }

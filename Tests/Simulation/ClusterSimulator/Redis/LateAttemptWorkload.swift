@@ -1,7 +1,7 @@
 @testable import KVSimulator
 
 /// A conditional push finds no list, and another listener then creates the list. A late attempt of the push would now
-/// succeed, although its client was told that it had no effect.
+/// succeed, although the reply to its client reported no effect.
 final class LateAttemptWorkload: RedisWorkload {
     private unowned let clients: RedisClients
     private var pushes: [(list: String, call: RedisCall)] = []

@@ -1,7 +1,7 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// One request of a Redis client, and what the client was told.
+/// One request of a Redis client, and the response that the client received.
 final class RedisCall: CustomStringConvertible {
     let id: Int
     let text: String
@@ -13,7 +13,7 @@ final class RedisCall: CustomStringConvertible {
     private(set) var response: Response?
     /// `nil` for an error.
     private(set) var reply: Reply?
-    /// The client was told that the request has had no effect.
+    /// The response reported that the request had no effect.
     private(set) var isRejected = false
     /// When the client stopped waiting.
     private(set) var ended = UInt64.max

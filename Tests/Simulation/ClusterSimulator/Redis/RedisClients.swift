@@ -4,7 +4,7 @@ import KVRedisExecutor
 
 @testable import KVSimulator
 
-/// Some Redis clients, and the checks of what they were told.
+/// A group of Redis clients, and the checks of their responses.
 protocol RedisWorkload: AnyObject {
     func step(at listener: RedisListener)
     /// Called after the faults, when only blocked commands are still waiting.
@@ -116,7 +116,8 @@ final class RedisClients {
         return call
     }
 
-    /// Runs a pipeline as a connection does: the rest follows a partial response, and a failure ends it.
+    /// Runs a pipeline as a connection does: the remaining commands are sent after a partial response, and a failure
+    /// ends the pipeline.
     @discardableResult
     func submit(_ pipeline: [RedisCall], then next: @escaping () -> Void = {}) -> DatabaseClient.Handle {
         for call in pipeline { time.trace("redis \(call) is sent") }

@@ -52,7 +52,7 @@ extension Key {
     var isOfRedis: Bool { hasPrefix(RedisScenario.layout.prefix) }
 }
 
-/// Wraps a leadership, and does what `ApplicationHost` permits but the simulated core rarely or never does.
+/// Wraps a leadership, and adds behavior that `ApplicationHost` permits but the simulated core rarely or never shows.
 private final class UnreliableHost: ApplicationHost, PartitionReader {
     private static let parts = Array("{sim}!w/".utf8)
 

@@ -117,7 +117,7 @@ final class DiskFiller: @unchecked Sendable {
                     progressedAt = time.now
                 }
             }
-            // At most 400 a second, which take the same share of the reserves as 50,000 on a server.
+            // At most 400 per second, which use the same share of the reserves as 50,000 on a server.
             time.run(for: 40_000)
             time.run(for: 1_200_000) { open.isEmpty }
             guard time.now > progressedAt + 20_000_000 else { continue }
@@ -126,7 +126,7 @@ final class DiskFiller: @unchecked Sendable {
         }
     }
 
-    /// Call after the faults. Other programs keep their space until the deletes are done.
+    /// Call after the faults. Other processes keep their space until the deletes are done.
     func check() {
         let isFull = cluster.hosts.contains { $0.process?.core.disk.refusesWrites == true }
         if time.random.chance(0.3) {
@@ -154,7 +154,7 @@ final class DiskFiller: @unchecked Sendable {
         }
     }
 
-    /// Why the reserves are not back, on a disk that has the space for them.
+    /// Why the reserves have not been restored on a disk that has the space for them.
     var missingReserve: String? {
         for host in cluster.hosts {
             guard let storage = host.process?.storage else { continue }

@@ -22,7 +22,7 @@ struct SpaceScenario {
 
     init(names: [String], hasRedis: Bool, random: inout KVSimulator.Random) {
         let isForRedis = hasRedis || random.chance(0.5)
-        // From the smallest supported volume on.
+        // The sizes start at the smallest supported volume.
         let sizes = (isForRedis ? [256, 320, 384] : [96, 128, 256]).map { ($0 << 20) / Self.scale }
         let common = random.chance(0.6) ? random.pick(sizes) : nil
         capacities = Dictionary(uniqueKeysWithValues: names.map { ($0, common ?? random.pick(sizes)) })

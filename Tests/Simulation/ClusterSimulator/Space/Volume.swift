@@ -2,7 +2,7 @@ import KVProtocols
 
 @testable import KVSimulatedStorage
 
-/// What a drive's backend and other programs take of the capacity that they share with the node's own files.
+/// The space that a drive's backend and other processes use. They share the capacity with the node's own files.
 struct Volume {
     /// A batch writes new pages before it frees the old ones, so even a delete needs this much for a moment.
     private static let bytesPerOperation = 16

@@ -3,7 +3,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
-/// A controller and nodes as processes of this machine, in a folder of their own.
+/// A controller and nodes that run as local processes, in their own directory.
 final class Cluster: Sendable {
     let settings: ClusterSettings
     let addresses: ClusterSettings.Addresses
@@ -23,7 +23,7 @@ final class Cluster: Sendable {
         try settings.json(addresses).write(toFile: configuration, atomically: true, encoding: .utf8)
     }
 
-    /// Gives `body` a cluster and ends all its processes afterwards, also when `body` throws.
+    /// Passes a cluster to `body`, and terminates all its processes afterwards, even if `body` throws.
     /// - Parameter starting: whether the cluster is healthy when `body` begins; otherwise nothing runs yet.
     static func with(
         _ settings: ClusterSettings = ClusterSettings(), starting: Bool = true,
@@ -94,7 +94,7 @@ final class Cluster: Sendable {
         }.joined(separator: "\n")
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
     /// The HTTP server of a node, by its name.
     func node(_ name: String) -> HTTP {
@@ -116,7 +116,7 @@ final class Cluster: Sendable {
             return health["workers_count"].integer == count
                 && health["partitions"]["ok"].integer == settings.partitions
         }
-        // The controller's view is as old as the last heartbeats: each node must serve, too.
+        // The controller's view is as old as the last heartbeats, so each node must also be checked.
         for server in servers(without: Set(nodes.filter { process($0)?.isRunning == false })) {
             try await eventually("a node is ready", file: sourceLocation.fileID, line: sourceLocation.line) {
                 try await server.get("/readyz").status == 200
@@ -143,7 +143,7 @@ final class Cluster: Sendable {
         return answer.status == 200 && replicas.count == 3 && replicas.allSatisfy { $0["agrees"].boolean == true }
     }
 
-    /// Gives a node another backend in the configuration file; it takes effect when the node is started again.
+    /// Gives a node another backend in the configuration file. It takes effect when the node is restarted.
     func setBackend(of node: String, type: String, path: String) throws {
         let text = try String(contentsOfFile: configuration, encoding: .utf8)
         let name = try #require(text.range(of: #""name": "\#(node)""#))
@@ -162,7 +162,7 @@ final class Cluster: Sendable {
             executable, arguments, input: input, log: "\(folder)/command", folder: folder, environment: environment)
     }
 
-    /// Runs `kv` as a server that is expected to end by itself.
+    /// Runs `kv` as a server that is expected to exit on its own.
     func failing(_ arguments: String...) async throws -> CommandResult {
         try await run(executable, arguments, log: "\(folder)/command", folder: folder, within: .seconds(30))
     }

@@ -1,6 +1,6 @@
 import KVTestSupport
 
-/// What a test's cluster is like; the configuration file follows from it.
+/// The settings of a test's cluster, from which its configuration file is generated.
 struct ClusterSettings: Sendable {
     var name = "test"
     /// One node per entry: `worker1`, `worker2`, ...
@@ -8,12 +8,12 @@ struct ClusterSettings: Sendable {
     var controllerBackend = "file"
     var partitions = 16
     var securityFolder: String?
-    /// `nil` for what the program takes by itself.
+    /// `nil` for the default.
     var replication: String?
     var heartbeat = 200
     var failAfter = 1_500
     var replaceAfter = 1_500
-    /// Data folders that are not `data/NAME`, by name of the node, or `controller`.
+    /// Data directories other than `data/NAME`, by node name or `controller`.
     var folders: [String: String] = [:]
     /// JSON objects, by name of the node.
     var limits: [String: String] = [:]

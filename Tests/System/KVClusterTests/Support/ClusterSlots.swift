@@ -1,4 +1,4 @@
-/// Lets two clusters run at a time: more of them would only wait for each other's processor.
+/// Lets two clusters run at a time, because more would only compete for the CPU.
 actor ClusterSlots {
     static let shared = ClusterSlots()
 

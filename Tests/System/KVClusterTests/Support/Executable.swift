@@ -1,7 +1,7 @@
 import Foundation
 import KVTestSupport
 
-/// The `kv` that the tests run: `KV_EXECUTABLE`, or the one that was built beside the test bundle.
+/// The `kv` that the tests run: `KV_EXECUTABLE`, or the one that was built next to the test bundle.
 enum Executable {
     struct Missing: Error, CustomStringConvertible {
         var description: String
@@ -18,7 +18,7 @@ enum Executable {
         return path
     }
 
-    /// Where builds put executables: beside the bundle, then the package's own debug folder.
+    /// Where builds put executables: next to the bundle, and then in the package's own debug directory.
     private static var folders: [URL] {
         var folders: [URL] = []
         var folder = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
@@ -31,6 +31,6 @@ enum Executable {
         return folders
     }
 
-    /// This process's environment without what would change how `kv` is configured.
+    /// This process's environment, without the variables that configure `kv`.
     static let environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
 }

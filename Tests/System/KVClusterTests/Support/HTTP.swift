@@ -3,10 +3,10 @@ import Foundation
 import Glibc
 import KVTestSupport
 
-/// Speaks HTTP/1.1 byte by byte to one address, so that nothing is made nicer on the way.
+/// Sends raw HTTP/1.1 to one address, so that no library normalizes the requests.
 struct HTTP: Sendable {
     let port: Int
-    /// Seconds of silence after which a server is taken for dead.
+    /// The seconds without data after which a server is considered dead.
     var silence = 30
 
     struct Answer: Sendable {
@@ -16,10 +16,10 @@ struct HTTP: Sendable {
         var body: [UInt8]
 
         var text: String { String(decoding: body, as: UTF8.self) }
-        /// The body as JSON; `null` when it is none.
+        /// The body as JSON; `null` if it is not JSON.
         var json: JSON { (try? JSON(body)) ?? .null }
         var etag: String? { headers["etag"] }
-        /// The record's version, from the tag of either form.
+        /// The record's version, from either form of the ETag.
         var version: String? { etag?.replacing("\"", with: "").replacing("-json", with: "") }
     }
 
@@ -29,9 +29,9 @@ struct HTTP: Sendable {
 
     private static let queue = DispatchQueue(label: "kv-test-http", attributes: .concurrent)
 
-    /// Sends one request over a connection of its own.
-    /// - Parameter target: path and query as they are to stand in the request.
-    /// - Throws: `Failure` when no whole answer came.
+    /// Sends one request over a new connection.
+    /// - Parameter target: the path and query, exactly as they should appear in the request.
+    /// - Throws: `Failure` if there was no complete response.
     func callAsFunction(
         _ method: String, _ target: String, _ headers: [String: String] = [:], body: [UInt8]? = nil
     ) async throws -> Answer {
@@ -78,7 +78,7 @@ struct HTTP: Sendable {
         var sent = 0
         while sent < bytes.count {
             let count = bytes[sent...].withUnsafeBytes { send(socket, $0.baseAddress, $0.count, HTTP.noSignal) }
-            // A server that refuses a body early still answers.
+            // A server that rejects a body early still responds.
             if count <= 0 { break }
             sent += count
         }

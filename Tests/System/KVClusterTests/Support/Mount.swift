@@ -4,7 +4,7 @@ import KVTestSupport
 
 /// Small file systems in memory, to be filled up or made read-only. Linux and root only.
 enum Mount {
-    /// Whether this process may mount; found out by trying.
+    /// Whether this process may mount, which it finds out by trying.
     static func isPossible() async throws -> Bool {
         guard geteuid() == 0, FileManager.default.isExecutableFile(atPath: "/bin/mount") else { return false }
         let folder = try TestFolder(in: TestFolder.buildDirectory)
@@ -17,7 +17,7 @@ enum Mount {
         return try await change("umount", [mount], folder.path)
     }
 
-    /// Gives `body` a file system at `path`, in `folder`, and takes it away afterwards.
+    /// Mounts a file system at `path`, in `folder`, for `body`, and unmounts it afterwards.
     static func with(
         _ options: String, at path: String, in folder: String, _ body: () async throws -> Void
     ) async throws {

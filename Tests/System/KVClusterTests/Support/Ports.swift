@@ -2,8 +2,8 @@ import Foundation
 import Glibc
 import Synchronization
 
-/// Free ports of this machine, each given once. Below those that systems give to outgoing connections, which would
-/// take a port away while its server is restarted.
+/// Allocates free local ports, each only once. They are below the ephemeral range, because an outgoing connection could
+/// otherwise take a port while its server is restarting.
 enum Ports {
     private static let given = Mutex<Set<Int>>([])
 
@@ -31,7 +31,7 @@ enum Ports {
     }
 }
 
-/// Holds a port, so that nobody else can.
+/// Holds a port, so that no other process can bind it.
 struct Listener {
     private let descriptor: Int32
 

@@ -3,15 +3,15 @@ import Glibc
 import KVTestSupport
 import Synchronization
 
-/// A process started by a test. Its standard input is a pipe that only the test holds, so that a server told to stop at
-/// the end of its input ends with the test, however the test ends.
+/// A process started by a test. Its standard input is a pipe that only the test holds, so a server that stops at end of
+/// input exits with the test, however the test ends.
 final class TestProcess: Sendable {
     struct Failure: Error, CustomStringConvertible {
         var description: String
     }
 
     private struct State {
-        /// Absent once the process was waited for: its number may then belong to another one.
+        /// `nil` once the process has been reaped, because its PID may then be reused.
         var process: pid_t?
         var input: Int32
         var status: Int32?
@@ -23,18 +23,18 @@ final class TestProcess: Sendable {
     private let errorPath: String
     private let state: Mutex<State>
 
-    /// - Parameter log: where output and errors go: this path with `.out` and `.err`, appended.
+    /// - Parameter log: output and errors are appended to this path, with the suffixes `.out` and `.err`.
     init(
         _ executable: String, _ arguments: [String], log: String, folder: String? = nil,
         environment: [String: String] = Executable.environment
     ) throws {
-        // `exec` keeps the process's number.
+        // `exec` keeps the process ID.
         let command =
             folder.map { ["/bin/sh", "-c", "cd \"$0\" && exec \"$@\"", $0, executable] + arguments }
             ?? [executable] + arguments
         outputPath = log + ".out"
         errorPath = log + ".err"
-        // One at a time: another child must not inherit a pipe before it is marked as closed on exec.
+        // One at a time, because another child must not inherit a pipe before it is marked close-on-exec.
         let started = try TestProcess.starting.withLock { _ in
             let input = try TestProcess.pipe()
             defer { close(input.read) }
@@ -78,7 +78,8 @@ final class TestProcess: Sendable {
     var output: String { TestProcess.text(outputPath) }
     var errors: String { TestProcess.text(errorPath) }
 
-    /// Waits for its end: the exit status, or the negative number of the signal that killed it.
+    /// Waits for the process to exit. The result is the exit status, or the negated number of the signal that killed
+    /// it.
     var ending: Int32 {
         get async {
             await withCheckedContinuation { continuation in
@@ -91,27 +92,27 @@ final class TestProcess: Sendable {
         }
     }
 
-    /// Sends a signal, unless the process has ended.
+    /// Sends a signal, unless the process has exited.
     func signal(_ number: Int32) {
         state.withLock { state in
             if let process = state.process { _ = Self.send(number, to: process) }
         }
     }
 
-    /// Ends it at once and waits until it is gone.
+    /// Kills the process and waits until it is gone.
     func destroy() async {
         signal(SIGKILL)
         _ = await ending
     }
 
-    /// Asks it to stop cleanly; kills it when it has not after `limit`.
-    /// - Returns: as `ending`.
+    /// Requests a clean shutdown, and kills the process if it has not exited after `limit`.
+    /// - Returns: the same as `ending`.
     func stop(_ number: Int32 = SIGTERM, within limit: Duration = .seconds(60)) async -> Int32 {
         signal(number)
         return await ending(within: limit)
     }
 
-    /// As `ending`, but kills the process when it takes longer.
+    /// Like `ending`, but kills the process if it takes longer than `limit`.
     func ending(within limit: Duration) async -> Int32 {
         let killing = Task {
             try await Task.sleep(for: limit)
@@ -155,7 +156,7 @@ final class TestProcess: Sendable {
         String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
     }
 
-    /// Both ends closed in every other child, or that child would keep this one's input open.
+    /// Both ends are closed in every other child, which would otherwise keep this child's input open.
     private static func pipe() throws -> (read: Int32, write: Int32) {
         var ends: [Int32] = [-1, -1]
         let result = Glibc.pipe(&ends)
@@ -171,15 +172,15 @@ final class TestProcess: Sendable {
     }
 }
 
-/// What a command that ran to its end left behind.
+/// The result of a command that ran to completion.
 struct CommandResult {
-    /// As `TestProcess.ending`.
+    /// The same as `TestProcess.ending`.
     var status: Int32
     var output: String
     var errors: String
 }
 
-/// Runs a program to its end, which a hanging one finds after `limit`.
+/// Runs a program to completion, and kills it if it is still running after `limit`.
 func run(
     _ executable: String, _ arguments: [String], input: String = "", log: String, folder: String? = nil,
     environment: [String: String] = Executable.environment, within limit: Duration = .seconds(60)

@@ -2,7 +2,8 @@ import KVTestSupport
 import Synchronization
 import Testing
 
-/// What writers were told: per key the last value acknowledged, and those tried after it. Each key has one writer.
+/// The outcomes that writers saw: for each key, the last acknowledged value and the values attempted after it. Each key
+/// has one writer.
 final class WriteLog: Sendable {
     private struct Entry {
         var acknowledged: String?
@@ -25,12 +26,12 @@ final class WriteLog: Sendable {
         entries.withLock { $0[key] = Entry(acknowledged: value) }
     }
 
-    /// That nothing of this write will ever be seen.
+    /// Records that this write will never become visible.
     func notApplied(_ key: String, _ value: String) {
         entries.withLock { $0[key]?.open.removeAll { $0 == value } }
     }
 
-    /// Whether a read may give this value (`nil`: none) now that no write is under way.
+    /// Whether a read may return this value (`nil` for none), now that no write is in flight.
     func allows(_ key: String, _ value: String?) -> Bool {
         entries.withLock { entries in
             guard let entry = entries[key] else { return value == nil }
@@ -38,8 +39,8 @@ final class WriteLog: Sendable {
         }
     }
 
-    /// One write whose outcome goes into the log.
-    /// - Returns: its status; `nil` when there was no answer.
+    /// Sends one write and logs its outcome.
+    /// - Returns: its status; `nil` if there was no response.
     @discardableResult func put(_ key: String, _ value: String, to server: HTTP, timeout: Int = 5_000) async -> Int? {
         begin(key, value)
         do {
