@@ -2,7 +2,8 @@ package import FoundationEssentials
 import Glibc
 import KVSystem
 
-/// An open file or pipe, which is closed with this object. All calls block, and throw a `POSIXError`.
+/// An open file or pipe, which is closed when this object is released. All calls block, and throw a `POSIXError` on
+/// failure.
 package final class FileDescriptor {
     private let descriptor: Int32
 

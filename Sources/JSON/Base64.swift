@@ -1,5 +1,6 @@
-/// Base64 (RFC 4648): with padding in values, URL-safe without padding in cursors. Decoding is strict: it rejects
-/// spaces, missing padding, and set bits behind the end.
+/// Base64 (RFC 4648), with padding for values, and URL-safe without padding for cursors. Decoding is strict: it rejects
+/// spaces, missing padding and nonzero trailing bits.
+///
 /// Foundation is not used because it accepts invalid input: it decodes `QR==`, and turns `====` into a zero byte.
 package enum Base64 {
     private static let standard = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)

@@ -2,8 +2,8 @@ import KVProtocols
 
 // The HTTP fast path uses these from another module, so the small functions are inlinable.
 
-/// A buffer in which answers are assembled. Appending a few bytes at a time is several times cheaper than with an
-/// array, and cheaper still than with a network buffer.
+/// A buffer for building responses. Appending a few bytes at a time is several times cheaper than with an array, and
+/// the gain over a network buffer is larger still.
 @usableFromInline
 package struct ByteSink {
     /// The allocated bytes, of which the first `count` are used.
@@ -14,10 +14,10 @@ package struct ByteSink {
     @inlinable
     package init() { bytes = [] }
 
-    /// - Parameter capacity: the expected length in bytes, which saves reallocations; it is no limit.
+    /// - Parameter capacity: the expected length in bytes, to avoid reallocations. It is not a limit.
     @inlinable
     package init(capacity: Int) {
-        // The array's initializers with a count look up its type at run time in each call.
+        // `Array`'s initializers that take a count look up the array's type at run time on every call.
         self.init()
         grow(by: max(32, capacity))
     }
@@ -29,7 +29,7 @@ package struct ByteSink {
         return exchange(&bytes, with: [])
     }
 
-    /// Starts again, in the same memory if that has this many bytes.
+    /// Empties the buffer. Reuses its memory if that has at least `capacity` bytes.
     @inlinable
     package mutating func removeAll(reserving capacity: Int) {
         if bytes.count < capacity { self = ByteSink(capacity: capacity) } else { count = 0 }
@@ -40,7 +40,7 @@ package struct ByteSink {
         bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
-    /// Calls `write` with `length` bytes of room at the end.
+    /// Appends `length` bytes, which `write` fills in.
     @inlinable @inline(__always)
     mutating func extend(by length: Int, _ write: (UnsafeMutableRawBufferPointer) -> Void) {
         if bytes.count - count < length { grow(by: length) }
@@ -108,8 +108,8 @@ package struct ByteSink {
     }
 }
 
-/// Eight bytes of a text, tested together. In each result the highest bit of a byte is set if the test holds for that
-/// byte, or for one at a lower address, so a result of zero is always right.
+/// Tests eight bytes of text in parallel (SWAR). In a result, the top bit of a byte is set if that byte matches. It may
+/// also be set because a byte at a lower address matches, so only a zero result is exact.
 @usableFromInline
 package struct EightBytes {
     @inlinable static var ones: UInt64 { 0x0101_0101_0101_0101 }
@@ -138,7 +138,7 @@ package struct EightBytes {
     @inlinable @inline(__always)
     package var high: UInt64 { word & EightBytes.highs }
 
-    /// The bytes from 127 on.
+    /// The bytes that are 127 or above.
     @inlinable @inline(__always)
     package var deleteOrHigh: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
 }

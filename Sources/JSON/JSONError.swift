@@ -1,12 +1,12 @@
-/// Where and why a text is not the expected JSON.
+/// The position and cause of an error in JSON input.
 package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     package var message: String
     /// The offset in bytes from the start.
     package var offset: Int
-    /// The line, from 1; the column also counts from 1, in bytes.
+    /// The line, starting at 1. `column` also starts at 1, and counts bytes.
     package var line: Int
     package var column: Int
-    /// Set for a malformed string or number, for callers that word their own messages.
+    /// Set for a malformed string or number, for callers that write their own error messages.
     package var syntax: Syntax?
 
     package var description: String { "line \(line), column \(column) (byte \(offset)): \(message)" }

@@ -1,23 +1,24 @@
-/// Reads JSON (RFC 8259) strictly and without building a tree: the caller states what it expects next. Duplicate
-/// members, unpaired surrogates, invalid UTF-8, control characters in strings and anything after the document are
-/// errors. Valid only as long as the bytes that it reads.
+/// A strict pull parser for JSON (RFC 8259). It builds no tree: the caller specifies the token that it expects next.
+/// Duplicate field names, unpaired surrogates, invalid UTF-8, control characters in strings and trailing content are
+/// errors. The scanner must not outlive the bytes that it reads.
 package struct JSONScanner {
-    /// The limit of nested objects and arrays.
+    /// The maximum nesting depth of objects and arrays.
     package static let maximumDepth = 16
-    /// The limit of members in one object; no known document has as many.
+    /// The maximum number of fields in one object. No known document has that many.
     package static let maximumMembers = 64
 
     private let bytes: UnsafeRawBufferPointer
     package private(set) var offset = 0
     private var depth = 0
-    /// The member names of the open objects, except for the first of each: most have only one, and then need no array.
+    /// The field names of the open objects, for detecting duplicates. The first name of each object is omitted, because
+    /// most objects have only one field and then need no array.
     private var names: [String] = []
 
     package init(_ bytes: UnsafeRawBufferPointer) {
         self.bytes = bytes
     }
 
-    /// Reads an object; `member` reads the value that follows its name.
+    /// Reads an object. `member` is called with each field's name, and must read its value.
     package mutating func object(
         _ member: (String, inout JSONScanner) throws(JSONError) -> Void
     ) throws(JSONError) {
@@ -59,7 +60,7 @@ package struct JSONScanner {
         depth -= 1
     }
 
-    /// Reads a string and returns its bytes, which are valid UTF-8. `what` names it in the error.
+    /// Reads a string and returns its bytes, which are valid UTF-8. `what` describes the expected value in an error.
     package mutating func string(_ what: StaticString = "a string") throws(JSONError) -> [UInt8] {
         try expect(UInt8(ascii: "\""), what)
         let start: Int = offset
@@ -67,7 +68,7 @@ package struct JSONScanner {
         return [UInt8](plain)
     }
 
-    /// Like `string`, but allocates nothing for a short one.
+    /// Like `string`, but returns a `String`, which needs no allocation if it is short.
     package mutating func text(_ what: StaticString = "a string") throws(JSONError) -> String {
         try expect(UInt8(ascii: "\""), what)
         let start: Int = offset
@@ -75,7 +76,7 @@ package struct JSONScanner {
         return String(decoding: try stringWithEscapes(from: start), as: UTF8.self)
     }
 
-    /// Reads the rest of a string; `nil` if it has stopped at a backslash.
+    /// Reads the rest of a string. Stops and returns `nil` at the first backslash.
     private mutating func stringWithoutEscapes() throws(JSONError) -> UnsafeRawBufferPointer? {
         let start = offset
         var high: UInt64 = 0

@@ -1,17 +1,17 @@
 import KVProtocols
 
-/// Writes JSON as bytes, without an encoder or intermediate values, as answers to `/kv` are on the hot path. The caller
-/// states the structure; the writer sets the commas between members and elements.
+/// Writes JSON directly as bytes, without an encoder or intermediate values, because responses to `/kv` are on the hot
+/// path. The caller specifies the structure, and the writer inserts the commas between fields and elements.
 package struct JSONWriter {
     private var bytes: ByteSink
     private var needsComma = false
 
-    /// - Parameter capacity: the expected length in bytes, which saves reallocations; it is no limit.
+    /// - Parameter capacity: the expected length in bytes, to avoid reallocations. It is not a limit.
     package init(capacity: Int = 256) {
         bytes = ByteSink(capacity: capacity)
     }
 
-    /// The worst ratio of a value's length in JSON to its own: a control character takes six bytes.
+    /// The maximum factor by which JSON escaping can grow a value: a control character takes six bytes.
     package static let maximumExpansion = 6
 
     /// The number of bytes written so far.
@@ -22,7 +22,7 @@ package struct JSONWriter {
     package mutating func beginArray() { open(UInt8(ascii: "[")) }
     package mutating func endArray() { close(UInt8(ascii: "]")) }
 
-    /// Writes a member's name, in ASCII that needs no escapes.
+    /// Writes a field's name, which must be ASCII that needs no escaping.
     package mutating func name(_ name: StaticString) {
         separate()
         bytes.append(UInt8(ascii: "\""))
@@ -76,13 +76,13 @@ package struct JSONWriter {
         bytes.append("null")
     }
 
-    /// Writes bytes that are JSON already.
+    /// Writes bytes that are already JSON.
     package mutating func raw(_ json: [UInt8]) {
         separate()
         bytes.append(json)
     }
 
-    /// The document with a line end after it, so that it is readable in a terminal.
+    /// Returns the document with a trailing newline, so that it is readable in a terminal.
     package consuming func finishBytes() -> [UInt8] {
         bytes.append(UInt8(ascii: "\n"))
         return bytes.finish()
@@ -104,7 +104,7 @@ package struct JSONWriter {
         needsComma = true
     }
 
-    /// Copies sections that need no escapes as a whole.
+    /// Writes a quoted string, copying each run that needs no escaping in one step.
     private mutating func escape(_ text: UnsafeRawBufferPointer) {
         bytes.append(UInt8(ascii: "\""))
         defer { bytes.append(UInt8(ascii: "\"")) }
@@ -144,8 +144,8 @@ package struct JSONWriter {
 }
 
 extension JSONWriter {
-    /// Writes the member `value` and, when the bytes are not UTF-8, `encoding`: text stays text, anything else becomes
-    /// base64.
+    /// Writes the field `value`. UTF-8 is written as text. Other bytes are written as base64, followed by the field
+    /// `encoding`.
     package mutating func value(_ bytes: [UInt8]) {
         name("value")
         if isUTF8(bytes) {

@@ -1,4 +1,4 @@
-/// Runs `body` in a task of its own, so that the caller can stop waiting even if `body` is queued at a blocked actor.
+/// Runs `body` in a separate task, so that the caller can stop waiting even if `body` is queued on a blocked actor.
 /// `body` is not cancelled.
 /// - Throws: `CancellationError` if the caller is cancelled first, and otherwise the errors of `body`.
 package func abandonable<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) async throws -> Value {

@@ -6,7 +6,7 @@ package enum Build {
     package static let isOptimized = true
     #endif
 
-    /// What a command that measures says about this binary, if its results would mislead.
+    /// A warning for benchmark commands to print if this binary's results would be misleading.
     package static var warning: String? {
         isOptimized ? nil : "this binary is unoptimized, so the results are too slow; measure with that of `make build`"
     }

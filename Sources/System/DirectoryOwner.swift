@@ -5,7 +5,7 @@ import Glibc
 package enum DirectoryOwner {
     /// Runs `body` so that the files created by this thread, and by threads that it starts, belong to the directory's
     /// owner from the start. The thread keeps root's permissions, because the owner may be unable to reach the
-    /// directory, as with a container's volume. Has no effect for other users.
+    /// directory, as with a container's volume. Has no effect unless the process runs as root.
     package static func creatingFiles<Value, Failure>(
         asOwnerOf path: String, _ body: () throws(Failure) -> Value
     ) throws(Failure) -> Value {

@@ -1,7 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// A directory with everything below it. Links are not followed, and entries that disappear meanwhile are skipped.
+/// A directory and its contents, recursively. Symbolic links are not followed, and entries that disappear during a
+/// traversal are skipped.
 package struct DirectoryTree {
     private let root: String
 
@@ -14,7 +15,7 @@ package struct DirectoryTree {
         return bytes
     }
 
-    /// Makes all names durable, and with `files` also all content.
+    /// Makes all directory entries durable, and also all file contents if `files` is set.
     package func sync(files: Bool) throws(StorageError) {
         try Self.walk(root) { path, status throws(StorageError) in
             if status.st_mode & S_IFMT == S_IFDIR { return try Posix.syncFolder(path) }
@@ -25,7 +26,7 @@ package struct DirectoryTree {
         }
     }
 
-    /// Visits a directory after its entries.
+    /// Traverses the tree in post-order: a directory is visited after its entries.
     private static func walk(_ path: String, _ visit: (String, stat) throws(StorageError) -> Void) throws(StorageError)
     {
         var status = stat()

@@ -1,10 +1,11 @@
 import Glibc
 import KVProtocols
 
-/// A file locked with `flock` that contains the holder's process id.
+/// A file that is locked with `flock`, and contains the holder's process ID.
 ///
-/// `@unchecked Sendable`: `descriptor` changes only in `release`. Its calls can't overlap: one comes when the storage
-/// stops, the other from `deinit`, when nobody else has the object. Calls after the first do nothing.
+/// Safe as `@unchecked Sendable`, because `descriptor` changes only in `release`, whose calls cannot overlap. One call
+/// is made when the storage stops, and the other in `deinit`, when no other reference exists. Calls after the first do
+/// nothing.
 package final class FileLock: StorageLock, @unchecked Sendable {
     private var descriptor: Int32
 
@@ -21,8 +22,9 @@ package final class FileLock: StorageLock, @unchecked Sendable {
         try noteHolder(path)
     }
 
-    /// Overwrites the previous content and then truncates it, because a full disk has no room for a file's first bytes.
-    /// Without room, or with a bad block there, the file names no holder, but the lock still works.
+    /// Writes the process ID. It overwrites the old content before truncating, because a full disk has no space for an
+    /// empty file's first bytes. If there is no space or the block is bad, the file names no holder, but the lock still
+    /// works.
     private func noteHolder(_ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
@@ -38,7 +40,8 @@ package final class FileLock: StorageLock, @unchecked Sendable {
 
     package func release() {
         guard descriptor >= 0 else { return }
-        // A process that another thread is just starting has a copy of the descriptor, which would keep the lock.
+        // Unlock explicitly: a child process that another thread is spawning has a duplicate of the descriptor, which
+        // would keep the lock.
         _ = flock(descriptor, LOCK_UN)
         _ = Posix.close(descriptor)
         descriptor = -1

@@ -1,12 +1,14 @@
 import KVProtocols
 
-/// Creates or replaces a file atomically: a reader, also after a power cut, sees the old content or all of the new.
+/// Creates or replaces a file atomically. Even after a power cut, a reader sees either the old content or all of the
+/// new content.
 ///
-/// The content goes to a temporary file (mode 0600) next to the target. A symbolic link under either name is replaced,
-/// never written through, because root may be writing in a directory that another user controls. Only one replacement
-/// of a path may be in progress at a time.
+/// The content is written to a temporary file (mode 0600) next to the target. A symbolic link at either path is
+/// replaced, never followed, because root may be writing in a directory that another user controls. Only one
+/// replacement of a path may be in progress at a time.
 package final class FileReplacement {
-    /// The suffix for a path that a user chose. A file next to it that ends in ".new" may be the user's own.
+    /// The temporary file's suffix for a path that a user chose, where a file that ends in ".new" may be the user's
+    /// own.
     package static let privateSuffix = ".kv-partial"
 
     private let disk: any StorageDisk
@@ -63,7 +65,7 @@ package final class FileReplacement {
         do {
             try disk.remove(temporary)
         } catch {
-            // The caller reports the original failure, and the next replacement deletes a leftover.
+            // The caller reports the original failure, and the next replacement deletes any leftover file.
         }
     }
 

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Hands the first of several competing results to one waiting task.
+/// Delivers the first of several competing results to one waiting task.
 package final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
     private enum State {
         case empty
@@ -28,8 +28,8 @@ package final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
         waiter?.resume(returning: result)
     }
 
-    /// Call it once.
-    /// - Parameter cancellation: the result if the task is cancelled first.
+    /// Waits for the first result. Call it only once.
+    /// - Parameter cancellation: creates the error to return if the task is cancelled first.
     package func wait(cancellation: @Sendable () -> Failure) async -> Result<Value, Failure> {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in

@@ -9,7 +9,7 @@ package enum MachineMemory {
         return [physical, groupLimit(reading: contents)].compactMap { $0 }.min()
     }
 
-    /// The lowest limit of the process's cgroup and its ancestors, in version 1 or 2.
+    /// The lowest memory limit of the process's cgroup and its ancestors, for cgroup v1 or v2.
     /// - Parameter read: returns a file's text, or `nil` if it cannot be read.
     package static func groupLimit(reading read: (String) -> String?) -> Int? {
         let mounts = (read("/proc/self/mountinfo") ?? "").split(separator: "\n").compactMap(Mount.init)
@@ -29,7 +29,7 @@ package enum MachineMemory {
         return limits.filter { $0 > 0 }.min()
     }
 
-    /// A container cannot see its parents' files in version 1, but `memory.stat` has the lowest of their limits.
+    /// With cgroup v1, a container cannot see its ancestors' files, but `memory.stat` has the lowest of their limits.
     private static func limit(in text: String) -> Int? {
         let (lines, name) = (text.split(separator: "\n"), "hierarchical_memory_limit ")
         return (lines.first { $0.hasPrefix(name) }?.dropFirst(name.count) ?? lines.first).flatMap { Int($0) }
@@ -54,7 +54,7 @@ package enum MachineMemory {
         func limitFiles(of group: Substring) -> [String] {
             let path = group.split(separator: "/")
             let below = path.starts(with: root) ? Array(path.dropFirst(root.count)) : []
-            // Above `memory.high`, the kernel throttles the process until it is as good as dead.
+            // Above `memory.high`, the kernel throttles the process so heavily that it is effectively down.
             let names: [Substring] =
                 isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
             return (0...below.count).flatMap { depth in

@@ -1,13 +1,14 @@
 import Glibc
 
-/// State shared between threads, behind a mutex and a condition variable: every change wakes the waiting threads.
+/// State that is shared between threads, guarded by a mutex and a condition variable. Every change wakes the waiting
+/// threads.
 ///
-/// `@unchecked Sendable`: `state` is touched only while `mutex` is held.
+/// Safe as `@unchecked Sendable`, because `state` is accessed only while `mutex` is held.
 package final class Monitor<State>: @unchecked Sendable {
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let changed = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var state: State
-    /// The number of threads inside `wait`: without any, a change costs no system call.
+    /// The number of threads inside `wait`. If there are none, a change needs no system call.
     private var waiting = 0
 
     package init(_ state: sending State) {
@@ -55,7 +56,7 @@ package final class Monitor<State>: @unchecked Sendable {
         }
     }
 
-    /// Like `wait`, but gives up with `nil` after about `milliseconds`.
+    /// Like `wait`, but returns `nil` after a timeout of about `milliseconds`.
     package func wait<Result>(milliseconds: Int, _ body: (inout State) -> Result?) -> Result? {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }

@@ -1,9 +1,9 @@
 import Glibc
 import KVProtocols
 
-/// The storage's system calls, with their errors as `StorageError`.
+/// Wrappers for the storage layer's system calls, which convert errors to `StorageError`.
 package enum Posix {
-    /// The error that `errno` (or `number`) describes. `doing` completes "could not ...".
+    /// Converts `errno` (or `number`) to an error. `doing` completes the message "cannot ...".
     static func error(_ doing: String, path: String, number: Int32 = errno) -> StorageError {
         let code: StorageError.Code
         let advice: String
@@ -24,7 +24,7 @@ package enum Posix {
         return StorageError(code, "cannot \(doing): \(advice)", cause: name(of: number), path: path)
     }
 
-    /// Repeats a call for as long as a signal interrupts it.
+    /// Retries a call while it fails with `EINTR`.
     package static func retrying(_ call: () -> Int) -> Int {
         while true {
             let result = call()
@@ -32,19 +32,19 @@ package enum Posix {
         }
     }
 
-    /// Opens a file without following a link at its end.
+    /// Opens a file. Fails if the last path component is a symbolic link.
     static func open(_ path: String, _ flags: Int32, _ doing: String) throws(StorageError) -> Int32 {
         let descriptor = retrying { Int(posixOpen(path, flags | O_CLOEXEC | O_NOFOLLOW, 0o600)) }
         guard descriptor >= 0 else { throw error(doing, path: path) }
         return Int32(descriptor)
     }
 
-    /// An error here has no consequences: everything that had to be durable was synced before.
+    /// Callers can ignore an error, because everything that must be durable has already been synced.
     package static func close(_ descriptor: Int32) -> Int32 {
         Glibc.close(descriptor)
     }
 
-    /// Makes the entries of a folder durable: new, renamed and removed names.
+    /// Makes a directory's entries durable, including creations, renames and removals.
     static func syncFolder(_ path: String) throws(StorageError) {
         let descriptor = try open(path, O_RDONLY | O_DIRECTORY, "open the directory")
         defer { _ = close(descriptor) }
@@ -56,8 +56,8 @@ package enum Posix {
         fdatasync(descriptor)
     }
 
-    /// Reserves space for a file, so that a lack of it shows here and not in the middle of a frame. Returns 0 or the
-    /// error number.
+    /// Preallocates space for a file, so that a full disk is detected here and not in the middle of a journal frame.
+    /// Returns 0 or the error number.
     static func allocate(_ descriptor: Int32, length: Int) -> Int32 {
         posix_fallocate(descriptor, 0, off_t(length))
     }

@@ -1,14 +1,15 @@
 import Glibc
 import Synchronization
 
-/// SIGHUP, with which operators make a server read its files again.
+/// Handles SIGHUP, with which operators make a server reload its files.
 package enum ReloadSignal {
     private static let received = Atomic(0)
 
-    /// The signals so far. It stays 0 unless `install` was called.
+    /// The number of signals received. It stays 0 unless `install` was called.
     package static var count: Int { received.load(ordering: .relaxed) }
 
-    /// Counts the signal from now on, instead of exiting. A handler that the program has installed stays.
+    /// Installs a handler that counts the signal instead of exiting. Keeps any handler that the application has
+    /// installed.
     package static func install() {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)

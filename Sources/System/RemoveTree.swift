@@ -1,7 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// Removes a file, or a directory with all its contents. Follows no links, and accepts a missing path. Not durable.
+/// Removes a file, or a directory with all its contents. Does not follow symbolic links, and ignores a missing path.
+/// The removal is not synced to disk.
 package func removeTree(_ path: String) throws(StorageError) {
     var status = stat()
     guard lstat(path, &status) == 0 else {

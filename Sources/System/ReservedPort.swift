@@ -1,10 +1,10 @@
 import Glibc
 import KVProtocols
 
-/// A free TCP port on loopback that stays reserved while this value lives, even when its node is stopped.
+/// A free loopback TCP port that stays reserved for the lifetime of this object, even while its node is stopped.
 ///
-/// The socket is bound but does not listen. Linux then gives the port to no other socket that asks for any port, while
-/// a server that names it, with `SO_REUSEADDR`, can still listen there.
+/// The socket is bound but does not listen. Linux then never assigns the port as an ephemeral port, but a server that
+/// binds it explicitly, with `SO_REUSEADDR`, can still listen on it.
 package final class ReservedPort: Sendable {
     package let number: Int
     private let descriptor: Int32

@@ -4,14 +4,14 @@ import Synchronization
 
 /// A new child process in a process group of its own. The caller closes both descriptors and waits for the process.
 package struct SpawnedProcess {
-    /// Held while a process is started. Otherwise one started between the creation of another's pipe and its marking as
-    /// close-on-exec would inherit the pipe and keep it open.
+    /// Held while a process is spawned. Otherwise, a child that is spawned after another child's pipe is created, but
+    /// before it is marked close-on-exec, would inherit that pipe and keep it open.
     private static let starting = Mutex<Void>(())
 
     package let id: pid_t
-    /// Writes to its standard input.
+    /// The descriptor for writing to the child's standard input.
     package let input: Int32
-    /// Reads its standard output and standard error.
+    /// The descriptor for reading the child's standard output and standard error.
     package let output: Int32
 
     /// - Throws: `.io` if the system cannot create the process or a pipe.

@@ -1,41 +1,43 @@
 import KVProtocols
 
-/// The part of the file system that the storage uses: one node's data folder with the journal in it. It is a protocol
-/// so that tests can run the same code over a disk that loses unsynced writes, tears them, fills up, and fails at any
+/// The file system operations that the storage layer uses on a node's data directory and journal. It is a protocol so
+/// that tests can run the same code on a simulated disk that loses or tears unsynced writes, fills up, or fails any
 /// chosen call.
 ///
-/// Paths are plain strings; a folder's own name lives in the folder above. **Durability:** content is durable after the
-/// file's `sync`; a created, changed or removed name after `syncFolder` of its folder. Neither implies the other. A
-/// `rename` is atomic: after a crash the file has the old name or the new one.
+/// Paths are plain strings.
+///
+/// **Durability:** A file's content is durable after its `sync`. The creation, renaming or removal of a file or
+/// directory is durable after `syncFolder` on its parent directory. Neither implies the other. `rename` is atomic:
+/// after a crash, the file has either the old name or the new one.
 package protocol StorageDisk: Sendable {
-    /// Creates one folder (mode 0700); not durable before `syncFolder` of its parent.
+    /// Creates one directory with mode 0700. It is not durable until `syncFolder` is called on its parent.
     func makeFolder(_ path: String) throws(StorageError) -> FolderCreation
-    /// The permission bits of a folder, except those of a `GroupVolume`; `nil` when something else has the name.
-    /// Follows links.
+    /// The permission bits of a directory, except those that a `GroupVolume` imposes; `nil` if the path is not a
+    /// directory. Follows symbolic links.
     func permissions(ofFolder path: String) throws(StorageError) -> UInt32?
-    /// Every name in the folder, in no order.
+    /// The names of all entries in the directory, in no particular order.
     func names(in folder: String) throws(StorageError) -> [String]
     func open(_ path: String) throws(StorageError) -> any StorageFile
-    /// Creates a file of this length, with its space reserved. Leaves nothing behind when it throws.
+    /// Creates a file of this length, and preallocates its space. Leaves no file behind if it throws.
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile
-    /// Renames a file, replacing one with the new name.
+    /// Renames a file, replacing any existing file at `new`.
     func rename(_ path: String, to new: String) throws(StorageError)
     func remove(_ path: String) throws(StorageError)
-    /// Makes creations, renames and removals in the folder durable.
+    /// Makes creations, renames and removals in the directory durable.
     func syncFolder(_ path: String) throws(StorageError)
-    /// The free room on the disk of a folder.
+    /// The free space on the disk that contains a directory.
     func room(in folder: String) throws(StorageError) -> DiskRoom
-    /// Keeps other processes out as long as the lock is held.
-    /// - Throws: `.inUse` when another process holds it.
+    /// Takes a lock that excludes other processes until it is released.
+    /// - Throws: `.inUse` if another process holds the lock.
     func lock(_ path: String) throws(StorageError) -> any StorageLock
 }
 
 /// The result of `StorageDisk.makeFolder`.
 package enum FolderCreation {
     case made
-    /// The name exists already.
+    /// The path already exists.
     case existed
-    /// The parent folder is missing.
+    /// The parent directory does not exist.
     case missesParent
 }
 
@@ -44,14 +46,15 @@ package protocol StorageFile: AnyObject, Sendable {
     var length: Int { get }
     /// Returns the number of bytes read, fewer than requested only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int
-    /// Writes the parts one after the other; durable only after `sync`.
+    /// Writes the parts contiguously, starting at `offset`. They are durable only after `sync`.
     func write(_ parts: [UnsafeRawBufferPointer], at offset: Int) throws(StorageError)
     /// Makes all writes durable. After an error the state of every unsynced byte is unknown.
     func sync() throws(StorageError)
-    /// Allocates the missing space for the file's length.
+    /// Allocates any disk space that is missing for the file's length.
     func reserve() throws(StorageError)
-    /// Frees the space after `offset`, where the system can; the length stays, and zeros are read there.
-    /// - Returns: whether it did.
+    /// Punches a hole from `offset` to the end, if the file system supports it. The file keeps its length, and the hole
+    /// reads as zeros.
+    /// - Returns: whether the space was freed.
     func free(from offset: Int) -> Bool
     /// Durably gives this file the owner, group and mode of the file at `path`, if there is one. Follows links.
     func copyPermissions(of path: String) throws(StorageError)
@@ -64,7 +67,7 @@ extension StorageFile {
     }
 
     package func write(_ bytes: [UInt8], at offset: Int) throws(StorageError) {
-        // Some closure-taking calls of the library don't pass typed errors through.
+        // Some closure-taking functions of the standard library do not propagate typed errors.
         let result = bytes.withUnsafeBytes { part in
             Result { () throws(StorageError) in try write([part], at: offset) }
         }
@@ -72,19 +75,19 @@ extension StorageFile {
     }
 }
 
-/// The lock of a folder.
+/// A lock on a directory.
 package protocol StorageLock: AnyObject, Sendable {
-    /// Releases the lock for other processes. Repeating it is harmless.
+    /// Releases the lock. Calling it again is harmless.
     func release()
 }
 
-/// The free room on a disk.
+/// The size and free space of a disk.
 package struct DiskRoom: Sendable {
-    /// 0 if the file system has no size.
+    /// The size in bytes; 0 if the file system has no fixed size.
     package var total: UInt64
     /// The bytes that this user may still write.
     package var bytes: UInt64
-    /// The number of files that this user may still create; `.max` where files are not counted.
+    /// The number of files that this user may still create; `.max` if the file system has no inode limit.
     package var files: UInt64
 
     package init(total: UInt64, bytes: UInt64, files: UInt64) {

@@ -2,7 +2,7 @@ import CFileSystem
 import Glibc
 import KVProtocols
 
-/// The machine's own file system.
+/// The real file system.
 package struct SystemDisk: StorageDisk {
     private let followsFolderLinks: Bool
 
@@ -97,7 +97,8 @@ package struct SystemDisk: StorageDisk {
     }
 }
 
-/// `@unchecked Sendable`: one thread at a time uses it, first the one that opens the journal, then the journal's own.
+/// Safe as `@unchecked Sendable`, because one thread at a time uses it: first the thread that opens the journal, and
+/// then the journal's own thread.
 private final class SystemFile: StorageFile, @unchecked Sendable {
     let length: Int
     private let path: String
@@ -145,7 +146,7 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
     }
 
     func free(from offset: Int) -> Bool {
-        // Frees only whole blocks, so that the block with the last frame stays.
+        // Frees only whole blocks, to keep the block that contains the last frame.
         let start = (offset + 4095) & ~4095
         return start < length
             && fallocate(descriptor, Int32(KV_FALLOC_HOLE), off_t(start), off_t(length - start)) == 0

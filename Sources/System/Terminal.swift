@@ -16,10 +16,10 @@ package enum Terminal {
         }
     }
 
-    /// Writes all bytes, in as few calls as possible, so that lines of several processes don't mix.
+    /// Writes all bytes in as few calls as possible, so that lines from several processes do not interleave.
     ///
-    /// A failure to write results ends the program: with exit code 1 and the reason, as the output is incomplete, but
-    /// silently when the reader has closed the pipe. Failures to write to standard error are ignored.
+    /// If writing to standard output fails, the output is incomplete, so the process prints the reason and exits with
+    /// code 1. It exits silently if the reader has closed the pipe. Failures to write to standard error are ignored.
     package static func write(_ bytes: [UInt8], to stream: Stream = .output) {
         guard !writeAll(bytes, to: stream.rawValue), stream == .output else { return }
         let number = errno
@@ -29,13 +29,13 @@ package enum Terminal {
 
     package static func print(_ text: String) { write(Array((text + "\n").utf8)) }
 
-    /// Prints a line for people to standard error.
+    /// Prints a human-readable line to standard error.
     package static func say(_ text: String) { write(Array((text + "\n").utf8), to: .error) }
 
-    /// Prints an error. Every line begins with the program's name once.
+    /// Prints an error to standard error, prefixed with `kv: `.
     package static func complain(_ text: String) { say("kv: " + printable(text, keepingLines: true)) }
 
-    /// The text without control characters, which could control the terminal.
+    /// The text with its control characters escaped, because the terminal would interpret them.
     package static func printable(_ text: String, keepingLines: Bool = false) -> String {
         let isHarmless = { (scalar: Unicode.Scalar) in
             !(scalar.value < 0x20 || 0x7F...0x9F ~= scalar.value) || (keepingLines && scalar == "\n")
@@ -52,8 +52,8 @@ package enum Terminal {
         return result
     }
 
-    /// Writes everything; blocks until then.
-    /// - Returns: `false` when the rest could not be written; `errno` says why.
+    /// Blocks until all bytes are written.
+    /// - Returns: `false` if a write failed, with the reason in `errno`.
     package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
         bytes.withUnsafeBytes { buffer in
             var rest = UnsafeRawBufferPointer(buffer)[...]

@@ -1,10 +1,11 @@
 import Glibc
 import KVProtocols
 
-/// One thread of the operating system, for calls that block, such as the journal's. Never one of Swift's
-/// cooperative pool, which a waiting `fdatasync` would starve.
+/// A dedicated OS thread for blocking calls, such as the journal's. They must not run in Swift's cooperative thread
+/// pool, which a blocked `fdatasync` would starve.
 ///
-/// `@unchecked Sendable`: `handle` is set before the initialiser returns and cleared by `join`, which one thread calls.
+/// Safe as `@unchecked Sendable`, because `handle` is set before the initializer returns, and cleared only by `join`,
+/// which a single thread calls.
 package final class WorkerThread: @unchecked Sendable {
     /// Lua needs this much. The default follows `ulimit -s`, and is only 2 MiB if that is unlimited.
     private static let stackBytes = 8 << 20
@@ -17,8 +18,8 @@ package final class WorkerThread: @unchecked Sendable {
         init(_ run: @escaping @Sendable () -> Void) { self.run = run }
     }
 
-    /// Starts `run`.
-    /// - Parameter name: shown in lists of threads; at most 15 bytes.
+    /// Starts a thread that calls `run`.
+    /// - Parameter name: the name shown in thread lists; at most 15 bytes.
     package init(_ name: StaticString, _ run: @escaping @Sendable () -> Void) throws(StorageError) {
         var attributes = pthread_attr_t()
         let initialized = pthread_attr_init(&attributes)
@@ -51,7 +52,7 @@ package final class WorkerThread: @unchecked Sendable {
         if let handle = try WorkerThread(name, run).handle { pthread_detach(handle) }
     }
 
-    /// Names the thread in `top` and debuggers. It works as well without a name.
+    /// Names the calling thread for `top` and debuggers. Failures are ignored, because the name is optional.
     private static func nameCaller(_ name: StaticString) {
         let descriptor = Posix.retrying { Int(open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)) }
         guard descriptor >= 0 else { return }
@@ -59,7 +60,7 @@ package final class WorkerThread: @unchecked Sendable {
         _ = Posix.close(Int32(descriptor))
     }
 
-    /// Returns once the thread has ended; repeating it is harmless.
+    /// Waits for the thread to exit. Calling it again is harmless.
     package func join() {
         guard let handle else { return }
         pthread_join(handle, nil)

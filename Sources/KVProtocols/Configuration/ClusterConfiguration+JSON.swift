@@ -1,8 +1,8 @@
 package import KVProtocols
 
 extension ClusterConfiguration {
-    /// The effective configuration as JSON with every value written out, members in a fixed order, a newline at the
-    /// end. Reading it again gives an equal configuration.
+    /// The effective configuration as JSON, with explicit values, fields in a fixed order, and a trailing newline.
+    /// Loading this text produces an equal configuration.
     public var json: String { json(hidingSecretsOf: []) }
 
     /// `json` for printing, without the secret options of these backends. This loads the libraries of plugins.
@@ -94,7 +94,8 @@ extension RedisConfiguration {
 }
 
 extension BackendConfiguration {
-    /// An option that a plugin rejects may be a misspelled secret.
+    /// The names of the options to hide. They include the options that a plugin rejects, which may be misspelled
+    /// secrets.
     private func secrets(of factory: BackendFactory) -> Set<String> {
         let declared: Set<String> = factory.secretNames(among: options)
         guard library != nil, options.count > 1, let description = try? factory.describe(options) else {

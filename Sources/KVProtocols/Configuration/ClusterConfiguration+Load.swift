@@ -1,22 +1,22 @@
 public import KVProtocols
 
 extension ClusterConfiguration {
-    /// Reads a configuration, applies the overrides, fills in defaults and checks everything together. Pure; opens
-    /// nothing, looks no name up. O(length + nodes²).
+    /// Parses a configuration, applies the overrides, fills in defaults and validates the result. Pure: it opens no
+    /// files and resolves no host names. O(length + nodes²).
     ///
     /// - Parameters:
     ///   - text: strict JSON of at most 4 MiB.
-    ///   - source: what to call the text in messages, usually the file's path.
-    ///   - overrides: values of flags and environment variables, which go before those of the text.
-    ///   - knownBackends: the registry; the types and option names that are accepted.
-    /// - Throws: every problem at once, with its place and path.
+    ///   - source: the name of the text in error messages, usually the file's path.
+    ///   - overrides: values from flags and environment variables, which take precedence over the text.
+    ///   - knownBackends: the backend registry, which determines the valid backend types and option names.
+    /// - Throws: all problems in one error, each with its location and JSON path.
     public static func load(
         text: String, source: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
         try load(text: text, source: source, overrides: overrides, knownBackends: knownBackends) { _ in [] }
     }
 
-    /// - Parameter furtherProblems: an additional check, whose problems are reported with the others.
+    /// - Parameter furtherProblems: an additional check, whose problems are reported together with all other problems.
     static func load(
         text: String, source: String, overrides: Overrides, knownBackends: [BackendFactory],
         furtherProblems: (ClusterDraft) -> [ConfigurationProblem]
@@ -35,8 +35,8 @@ extension ClusterConfiguration {
             root, source: source, knownBackends: knownBackends, problems: problems, furtherProblems: furtherProblems)
     }
 
-    /// Validates a tree from any source.
-    /// - Parameter problems: those found so far.
+    /// Validates a JSON tree from any source.
+    /// - Parameter problems: the problems found so far.
     static func check(
         _ root: JSONNode, source: String, knownBackends: [BackendFactory], problems: ProblemLog = ProblemLog(),
         furtherProblems: (ClusterDraft) -> [ConfigurationProblem] = { _ in [] }

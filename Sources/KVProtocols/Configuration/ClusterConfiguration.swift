@@ -1,47 +1,50 @@
 public import KVProtocols
 
-/// A whole cluster as one JSON file describes it, checked and complete: every default is filled in, every value is
-/// within its limits and fits the others. Each process picks its part by name. Immutable; made by `load`.
+/// The validated configuration of a whole cluster, as one JSON file describes it. All defaults are filled in, and all
+/// values are in range and consistent with each other. Each process selects its section by name. Immutable; created by
+/// `load`.
 public struct ClusterConfiguration: Hashable, Sendable {
     /// 1 to 63 characters of `a-z0-9-`.
     public let name: String
-    /// A power of two from 1 to 16384; fixed when the cluster is created. 64 unless configured.
+    /// The number of partitions: a power of two from 1 to 16384, fixed when the cluster is created. Defaults to 64.
     public let partitions: Int
-    /// Three replicas with majorities as quorums unless configured. With fewer nodes there are fewer until more join.
+    /// Defaults to three replicas with majority quorums. A smaller cluster has fewer replicas until more nodes join.
     public let policy: ReplicationPolicy
-    /// How often a node reports to the controller. 500 ms unless configured.
+    /// The interval between a node's heartbeats to the controller. Defaults to 500 ms.
     public let heartbeat: Duration
-    /// The silence after which a node counts as down. More than twice `heartbeat`; 3 s unless configured.
+    /// The time without a heartbeat after which a node is considered down. More than twice `heartbeat`; defaults to 3
+    /// s.
     public let failAfter: Duration
-    /// The downtime after which a node's replicas get substitutes. 5 s unless configured.
+    /// The downtime after which a node's replicas are rebuilt on other nodes. Defaults to 5 s.
     public let replaceAfter: Duration
-    /// How long the controller of a new cluster waits for all nodes before it makes the first map from those that are
-    /// there, if they are enough for the policy. 10 s unless configured.
+    /// How long the controller of a new cluster waits for all nodes. After that, it creates the first cluster map from
+    /// the nodes that are present, if there are enough for the policy. Defaults to 10 s.
     public let bootstrapWait: Duration
-    /// Whether servers may listen where other machines can reach them, although nothing is encrypted or authenticated.
+    /// Whether servers may listen on addresses that other machines can reach, without TLS or authentication.
     public let allowInsecureNetwork: Bool
-    /// The folder with certificates and tokens that `kv security init` creates; a relative path is relative to the
-    /// working directory of the process. It turns on encryption between processes and with clients, and clients need a
-    /// token. `nil`: neither.
+    /// The directory with the certificates and tokens that `kv security init` creates. A relative path is relative to
+    /// the working directory of the process. Setting it enables TLS between processes and with clients, and requires
+    /// clients to present a token. `nil` disables both.
     public let securityFolder: String?
-    /// Whether nodes may use a backend whose `capabilities.durable` is `false`, with which acknowledged writes are lost
-    /// when enough processes end. Code that opens a backend must check this.
+    /// Whether nodes may use a backend whose `capabilities.durable` is `false`. Such a backend loses acknowledged
+    /// writes when enough processes exit. Code that opens a backend must check this.
     public let allowVolatileStorage: Bool
-    /// Whether a second replica confirms the versions on which reads and conditions are decided.
+    /// Whether a second replica confirms a key's version before a read or a condition relies on it.
     public let verifyReads: Bool
     /// Whether processes without data may create a new cluster.
     package let allowBootstrap: Bool
     /// Whether nodes with the same zone count as one node for the placement of replicas.
     package let isolateZones: Bool
-    /// Names under which clients reach the servers of this cluster, beside those in its addresses: a proxy's, say. Host
-    /// names without a port, in lower case; none unless configured.
+    /// Host names that clients use to reach this cluster in addition to those in its addresses, such as a proxy's name.
+    /// They are in lowercase and have no port. Empty by default.
     public let hosts: [String]
     /// The separate controller process; `nil` if the controller is embedded in the nodes.
     public let controller: ControllerConfiguration?
     /// The nodes in the order of the file: at least one, with unique names.
     public let nodes: [NodeConfiguration]
 
-    /// The names that requests may have in `Host`: `hosts`, and those of every address and URL. O(nodes).
+    /// The names that are accepted in a request's `Host` header: `hosts`, and the host of every address and URL.
+    /// O(nodes).
     public var acceptedHosts: [String] {
         let listeners = [controller?.listen] + nodes.map(\.control?.listen)
         let addresses = listeners.compactMap { $0 } + controlAddresses + nodes.flatMap { [$0.listen, $0.advertise] }
@@ -61,15 +64,15 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public func node(named name: String) -> NodeConfiguration? { nodes.first { $0.name == name } }
 }
 
-/// The controller's part.
+/// The configuration of a separate controller process.
 public struct ControllerConfiguration: Hashable, Sendable {
-    /// Where its HTTP server listens.
+    /// The address on which the controller's HTTP server listens.
     public let listen: NetworkAddress
-    /// Where nodes reach it. `listen` unless configured.
+    /// The address at which nodes reach the controller. Defaults to `listen`.
     public let advertise: NetworkAddress
-    /// Where browsers reach it, without a slash at the end. `http://` and `advertise` unless configured.
+    /// The URL for browsers, without a trailing slash. Defaults to `http://` followed by `advertise`.
     public let publicURL: String
-    /// Where it keeps the cluster map and the events.
+    /// The backend that stores the cluster map and the events.
     public let backend: BackendConfiguration
     public let log: LogConfiguration
 }
@@ -77,63 +80,64 @@ public struct ControllerConfiguration: Hashable, Sendable {
 /// The port on which a node serves the web console and the admin API.
 public struct ControlPortConfiguration: Hashable, Sendable {
     public let listen: NetworkAddress
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach this port.
     public let advertise: NetworkAddress
-    /// Where browsers and clients reach it, without a trailing slash.
+    /// The URL for browsers and clients, without a trailing slash.
     public let publicURL: String
 }
 
 /// A port on which a node serves one database to Redis clients.
 public struct RedisConfiguration: Hashable, Sendable {
     public let listen: NetworkAddress
-    /// Where clients reach it; Sentinel replies contain this address. `listen` unless configured.
+    /// The address for clients, which Sentinel replies contain. Defaults to `listen`.
     public let advertise: NetworkAddress
-    /// 1 to 32 characters of `a-z0-9_-`. Listeners with the same name serve the same data. `redis` unless configured.
+    /// 1 to 32 characters of `a-z0-9_-`. Listeners with the same name serve the same data. Defaults to `redis`.
     public let database: String
-    /// How long a command waits for its outcome. 1.5 s unless configured.
+    /// How long a command waits for its outcome. Defaults to 1.5 s.
     public let timeout: Duration
 }
 
-/// One node's part.
+/// The configuration of one node.
 public struct NodeConfiguration: Hashable, Sendable {
     /// 1 to 63 characters of `a-z0-9-`.
     public let name: String
-    /// Where its HTTP server listens.
+    /// The address on which the node's HTTP server listens.
     public let listen: NetworkAddress
-    /// Where it listens for its peers.
+    /// The address on which the node listens for its peers.
     public let peerListen: NetworkAddress
-    /// Where the controller and other nodes reach its HTTP server. `listen` unless configured.
+    /// The address at which the controller and other nodes reach the node's HTTP server. Defaults to `listen`.
     public let advertise: NetworkAddress
-    /// Where peers reach it. `peerListen` unless configured.
+    /// The address at which peers reach the node. Defaults to `peerListen`.
     public let peerAdvertise: NetworkAddress
-    /// Where browsers and clients reach it, without a slash at the end. `http://` and `advertise` unless configured.
+    /// The URL for browsers and clients, without a trailing slash. Defaults to `http://` followed by `advertise`.
     public let publicURL: String
     /// `nil` for a node that cannot host the controller.
     public let control: ControlPortConfiguration?
-    /// At most 16 Redis listeners; none unless configured.
+    /// At most 16 Redis listeners; none by default.
     public let redis: [RedisConfiguration]
-    /// Replicas are kept in different zones where there are enough. Empty: a zone of its own.
+    /// The node's failure domain. A partition's replicas are placed in different zones if there are enough zones. If
+    /// empty, the node is in a zone of its own.
     public let zone: String
-    /// The node's share of replicas and leaders compared with other nodes, 1 to 10,000. 100 unless configured.
+    /// The node's share of replicas and leaders relative to other nodes, from 1 to 10,000. Defaults to 100.
     public let weight: Int
-    /// The number of event loops for clients alone; `nil`: derived from the number of cores.
+    /// The number of event loops dedicated to clients. If `nil`, it is derived from the number of cores.
     package let httpThreads: Int?
     public let backend: BackendConfiguration
     public let limits: LimitsConfiguration
     public let log: LogConfiguration
 }
 
-/// Which storage engine, and where.
+/// The type, location and options of a backend.
 public struct BackendConfiguration: Hashable, Sendable {
-    /// The `type` of one of the factories that `load` was given.
+    /// The `type` of one of the factories that were passed to `load`.
     public let type: String
-    /// The data folder. A relative path is relative to the working directory of the process, not to the file.
+    /// The data directory. A relative path is relative to the working directory of the process, not to the file.
     public let path: String
-    /// The shared library of a type that comes out of one: a bare name, or a path, which if relative is relative to the
-    /// working directory. `nil` for other types.
+    /// The shared library of a plugin backend, as a bare name or a path. A relative path is relative to the working
+    /// directory. `nil` for other backend types.
     public let library: String?
-    /// Only names that the factory knows, and `library` if there is one: what a backend is opened with. What the
-    /// values mean is the engine's business.
+    /// The options with which the backend is opened. Contains only names that the factory knows, and `library` if there
+    /// is one. The backend interprets the values.
     public let options: [String: OptionValue]
 
     init(type: String, path: String, library: String? = nil, options: [String: OptionValue]) {
@@ -146,48 +150,51 @@ public struct BackendConfiguration: Hashable, Sendable {
     }
 }
 
-/// What one node bounds.
+/// The resource limits of one node.
 public struct LimitsConfiguration: Hashable, Sendable {
-    /// The longest value that a client may write, in bytes. 1 MiB unless configured, at most 64 MiB.
+    /// The maximum size of a value that a client may write, in bytes. Defaults to 1 MiB; at most 64 MiB.
     public let maxValueBytes: Int
-    /// The longest body of a request, in bytes: room for a value of `maxValueBytes` as base64 in JSON.
-    /// Twice `maxValueBytes` and 1 MiB more unless configured.
+    /// The maximum size of a request body, in bytes. It is large enough for a value of `maxValueBytes` as base64 in
+    /// JSON. Defaults to twice `maxValueBytes` plus 1 MiB.
     public let maxBodyBytes: Int
-    /// How many bytes of records may wait in memory for the backend; beyond it writers wait. 64 MiB unless configured.
+    /// The size of the overlay (write buffer), in bytes of unflushed records. Writers wait while it is exceeded.
+    /// Defaults to 64 MiB.
     public let overlayBytes: Int
-    /// The size of one preallocated file of the journal. 16 MiB unless configured.
+    /// The size of one preallocated journal file. Defaults to 16 MiB.
     public let journalSegmentBytes: Int
-    /// How many requests may be in progress at once; more are refused with status 503. 4096 unless configured.
+    /// The maximum number of concurrent requests; more are rejected with status 503. Defaults to 4096.
     public let maxInflight: Int
-    /// How much of the backend the scrub reads, in bytes per second; each record counts 8 KiB more than its size. 4 MiB
-    /// unless configured; 0: no scrub.
+    /// The rate at which the scrub reads the backend, in bytes per second. Each record is charged its size plus 8 KiB.
+    /// Defaults to 4 MiB; 0 disables the scrub.
     public let scrubBytesPerSecond: Int
     /// The minimum time from the start of one scrub pass to the next.
     public let scrubInterval: Duration
-    /// The free disk space under the data folder, in bytes, below which this node refuses clients' writes other than
-    /// deletes where it leads, so that deletes and repairs have room. 128 MiB unless configured; 0: none.
+    /// The disk space reserved for deletes and repairs, in bytes. If the data directory's disk has less free space, the
+    /// node rejects client writes other than deletes in the partitions that it leads. Defaults to 128 MiB; 0 disables
+    /// the reserve.
     public let diskReserveBytes: Int
-    /// The limit of concurrent watches; more are rejected with status 503. 32,768 unless configured. A limit above
+    /// The maximum number of concurrent watches; more are rejected with status 503. Defaults to 32,768. A limit above
     /// 4,096 is lowered to fit the machine.
     public let maxStreams: Int
     static let standardStreams: Int = 32_768
-    /// The idle timeout of connections, which must exceed that of proxies and clients. 120 s unless configured.
+    /// The idle timeout of connections, which must exceed that of proxies and clients. Defaults to 120 s.
     public let keepAlive: Duration
-    /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. `nil` unless configured: the
-    /// node then derives it from its machine.
+    /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. If `nil`, which is the
+    /// default, the node derives it from the machine's memory.
     public let memoryBytes: Int?
-    /// The longest value that a Redis client may write, in bytes, at most 8 MiB. Unless configured, it equals a
-    /// configured `maxValueBytes`, or else 8 MiB.
+    /// The maximum size of a value that a Redis client may write, in bytes; at most 8 MiB. Defaults to `maxValueBytes`
+    /// if that is configured, and otherwise to 8 MiB.
     public let maxRedisValueBytes: Int
-    /// How long the Redis scripts of one command or transaction may run where this node leads. 5 s unless configured.
+    /// How long the Redis scripts of one command or transaction may run in the partitions that this node leads.
+    /// Defaults to 5 s.
     public let redisScriptTimeout: Duration
 }
 
-/// What a process logs, and how.
+/// The log level and format of a process.
 public struct LogConfiguration: Hashable, Sendable {
-    /// The lowest level that is written. Notice unless configured.
+    /// The lowest level that is logged. Defaults to `notice`.
     public let level: Level
-    /// Text unless configured.
+    /// Defaults to `text`.
     public let format: Format
 
     public enum Level: String, Hashable, Sendable, CaseIterable {
@@ -195,9 +202,9 @@ public struct LogConfiguration: Hashable, Sendable {
     }
 
     public enum Format: String, Hashable, Sendable, CaseIterable {
-        /// Lines for a person.
+        /// Human-readable lines.
         case text
-        /// One JSON object a line, for a machine.
+        /// One JSON object per line.
         case json
     }
 }

@@ -1,4 +1,4 @@
-/// What must hold between values of different places.
+/// Checks of constraints that involve more than one setting.
 extension ClusterDraft {
     func checkRelations(_ problems: inout ProblemLog) {
         checkTimes(&problems)
@@ -48,8 +48,8 @@ extension ClusterDraft {
         }
     }
 
-    /// Advertised addresses must be unique in the whole cluster; listening ones among processes that seem to share a
-    /// machine, which are those that advertise the same host.
+    /// Advertised addresses must be unique in the whole cluster. Listening addresses must be unique on each machine.
+    /// Processes that advertise the same host are assumed to share a machine.
     private func checkAddresses(_ problems: inout ProblemLog) {
         var seen: [Located<NetworkAddress>] = []
         for address in advertised {
@@ -65,7 +65,7 @@ extension ClusterDraft {
                 $0.machine == listener.machine && $0.address.value.collides(with: listener.address.value)
             }
             taken.append(listener)
-            // Where the advertised address is the same one by default, the loop above has reported it.
+            // If the advertised addresses collide too, as they do by default, the loop above has reported it.
             guard let first, !isReportedAsAdvertised(listener, first) else { continue }
             problems.report(
                 listener.address,
@@ -78,7 +78,7 @@ extension ClusterDraft {
         return left.collides(with: right)
     }
 
-    /// Data folders differ, and none lies in another, among processes that seem to share a machine.
+    /// Processes that appear to share a machine must have data directories that are distinct and not nested.
     private func checkFolders(_ problems: inout ProblemLog) {
         var seen: [(path: Located<String>, parts: [Substring], machine: String)] = []
         for server in servers {
@@ -101,8 +101,9 @@ extension ClusterDraft {
         }
     }
 
-    /// The steps of a path without `.` and doubled slashes, and with `..` resolved as far as the text allows. An
-    /// absolute path starts with an empty step. Links are not followed: the lock in the data folder finds those.
+    /// The components of a path, without `.` and repeated slashes, and with `..` resolved lexically where possible. An
+    /// absolute path starts with an empty component. Symbolic links are not followed; the lock in the data directory
+    /// detects those conflicts.
     private static func parts(of path: String) -> [Substring] {
         var parts: [Substring] = path.hasPrefix("/") ? [""] : []
         for part in path.split(separator: "/") where part != "." {
@@ -115,7 +116,7 @@ extension ClusterDraft {
         return parts
     }
 
-    // MARK: Everything of one sort
+    // MARK: All servers, addresses and listeners
 
     private struct Listener {
         var address: Located<NetworkAddress>

@@ -1,6 +1,6 @@
 internal import KVProtocols
 
-/// The whole configuration during validation: parts that are `nil` were reported.
+/// The whole configuration during validation. An invalid part is `nil`, and its problem has been reported.
 struct ClusterDraft {
     private(set) var name: Located<String>?
     private(set) var partitions: Located<Int>?
@@ -31,8 +31,8 @@ struct ClusterDraft {
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
 
     static let maximumHosts = 256
-    /// The maximum number of nodes. It is more than the design is for, and bounds the work of comparing nodes with each
-    /// other.
+    /// The maximum number of nodes. It exceeds the cluster size that the store is designed for, and bounds the cost of
+    /// the pairwise checks.
     static let maximumNodes = 256
 
     init(_ root: JSONNode, factories: [BackendFactory], _ problems: inout ProblemLog) {
@@ -55,7 +55,7 @@ struct ClusterDraft {
         }
     }
 
-    /// `nil` when a part was reported.
+    /// The validated configuration, or `nil` if any part is invalid.
     var value: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
             let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
@@ -90,7 +90,7 @@ struct ClusterDraft {
         }
     }
 
-    /// The scheme of URLs that are not configured.
+    /// The scheme of default URLs.
     private var scheme: String { securityFolder == nil ? "http" : "https" }
 
     private static func nodeList(_ root: Fields, _ problems: inout ProblemLog) -> [JSONNode]? {
@@ -131,12 +131,12 @@ struct ClusterDraft {
         hosts = ClusterDraft.hosts(fields, &problems)
     }
 
-    /// Reads the replication policy. By default there are three replicas, as soon as there are enough nodes, and
-    /// majorities. A `replication` that names only quorums means as many replicas as the nodes of the file can hold.
+    /// Reads the replication policy. The default is three replicas, once there are enough nodes, with majority quorums.
+    /// If `replication` is present without `replicas`, that default is capped at the number of nodes in the file.
     private mutating func readReplication(_ cluster: Fields, _ problems: inout ProblemLog) {
         let keys = ClusterDraft.replicationKeys
         guard let fields = cluster.object("replication", known: keys, &problems) else { return }
-        // The policy checks the numbers, with messages that name all three.
+        // `ReplicationPolicy` validates the numbers, with messages that mention all three.
         let anyNumber = Int.min...Int.max
         let standard = ReplicationPolicy.standard.replicas
         let usual = cluster.node("replication") == nil ? standard : min(standard, nodeCount ?? .max)
@@ -156,7 +156,7 @@ struct ClusterDraft {
         }
     }
 
-    /// Host names, none when absent; `nil` when something was reported.
+    /// Reads `hosts`. Returns an empty array if the field is absent, and `nil` if a problem was reported.
     private static func hosts(_ fields: Fields, _ problems: inout ProblemLog) -> [String]? {
         guard let node = fields.node("hosts") else { return [] }
         let path = fields.path(of: "hosts")
@@ -181,7 +181,7 @@ struct ClusterDraft {
         return hosts.count == list.count ? hosts : nil
     }
 
-    /// A required `name`: one label of a host name, so that it serves as the name of a container or machine too.
+    /// Reads the required `name`. It must be a valid host name label, so that it can also name a container or machine.
     static func name(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.required("name", &problems) != nil else { return nil }
         let expected = "1 to 63 characters of a-z 0-9 -, with a letter or digit at both ends"

@@ -1,9 +1,9 @@
 package import KVProtocols
 
-/// A configuration with an embedded controller that a program builds from values. It becomes the same tree as a file
-/// does, so the same validation applies.
+/// A configuration with an embedded controller, which an application builds in code. It produces the same JSON tree as
+/// a file, so the same validation applies.
 ///
-/// Each value has a `source`, which is the name of the argument that a problem's message points to.
+/// Each value has a `source`: the name of the argument that error messages refer to.
 package struct ComposedConfiguration {
     private var root: JSONNode
     private var nodes: [JSONNode] = []
@@ -13,13 +13,13 @@ package struct ComposedConfiguration {
         root.set(["controller", "embedded"], to: JSONNode(value: .boolean(true), origin: root.origin))
     }
 
-    /// - Parameter path: the names below `cluster`.
+    /// - Parameter path: the field names below `cluster`.
     package mutating func setCluster(_ path: [String], to value: OptionValue, source: String) {
         root.force(["cluster"] + path, to: JSONNode(value, source: source))
     }
 
     /// Nodes are numbered from 0, without gaps.
-    /// - Parameter path: the names below the node. `redis` stands for its only Redis listener.
+    /// - Parameter path: the field names below the node. `redis` refers to the node's only Redis listener.
     package mutating func setNode(_ index: Int, _ path: [String], to value: OptionValue, source: String) {
         if index == nodes.count { nodes.append(JSONNode(value: .object([]), origin: .override(source))) }
         nodes[index].force(path, to: JSONNode(value, source: source))
@@ -33,7 +33,7 @@ package struct ComposedConfiguration {
         for index in nodes.indices { nodes[index].replaceStrings(with: log.quotedValues) }
     }
 
-    /// The same configuration as a file.
+    /// The configuration as the text of a JSON file.
     package var text: String { tree.value.printed() + "\n" }
 
     /// - Throws: every problem, as `ClusterConfiguration.load` does.
@@ -53,7 +53,7 @@ package struct ComposedConfiguration {
 }
 
 extension JSONNode {
-    /// Like `set`, but replaces a plain value on the way with an object, which the validation then reports.
+    /// Like `set`, but replaces any non-object along the path with an object, which validation then reports.
     fileprivate mutating func force(_ path: [String], to node: JSONNode) {
         var current = self
         for (depth, name) in path.dropLast().enumerated() {

@@ -2,8 +2,8 @@ import Glibc
 public import KVProtocols
 
 extension ClusterConfiguration {
-    /// Reads a file and checks it as `load(text:)` does. `path` is relative to the working directory. Blocks.
-    /// - Throws: a problem that says why the file can't be read, or every problem that its text has.
+    /// Reads a file and validates it as `load(text:)` does. `path` is relative to the working directory. Blocks.
+    /// - Throws: the reason that the file cannot be read, or all problems in its contents.
     public static func load(
         path: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
@@ -24,7 +24,7 @@ extension ClusterConfiguration {
         var message: String
     }
 
-    /// One byte more than the reader accepts, so that it is the reader that refuses longer files.
+    /// Stops reading once the file exceeds the limit of `JSONReader`, which then rejects the text as too large.
     private static func readText(_ path: String) throws(FileFault) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileFault(message: "cannot open the file: \(systemMessage(errno))") }

@@ -1,8 +1,8 @@
-/// One thing that is wrong with a configuration.
+/// One problem in a configuration.
 public struct ConfigurationProblem: Hashable, Sendable {
-    /// Where in the configuration, such as `$.nodes[1].backend.type`; empty when it concerns no value.
+    /// The JSON path of the value, such as `$.nodes[1].backend.type`; empty if the problem concerns no single value.
     public let path: String
-    /// What is wrong and what to do about it, on one line.
+    /// The problem and its fix, on one line.
     public let message: String
     /// Where the value came from; `nil` when that is unknown.
     public let origin: Origin?
@@ -14,14 +14,14 @@ public struct ConfigurationProblem: Hashable, Sendable {
     }
 }
 
-/// Everything that is wrong with a configuration, found in one go. Never empty.
+/// All problems in a configuration, found in one pass. Never empty.
 public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConvertible {
     /// The name of the text, usually a file's path.
     public let source: String
-    /// In the order in which they were found: the cluster, the controller, the nodes, then relations among them.
+    /// The problems in the order found: the cluster, the controller, the nodes, then constraints among them.
     public let problems: [ConfigurationProblem]
 
-    /// How many problems `description` prints.
+    /// The maximum number of problems that `description` prints.
     public static let printedLimit = 100
 
     init(source: String, problems: [ConfigurationProblem]) {
@@ -54,7 +54,7 @@ struct ProblemLog {
     var quotedValues: [Origin: JSONNode.Value] = [:]
 
     mutating func report(_ path: String, _ message: String, at origin: Origin?) {
-        // A flag or variable may set the same thing in many places, but is reported once.
+        // A flag or environment variable may set many values, but its problem is reported once.
         if case .override = origin, problems.contains(where: { $0.origin == origin && $0.message == message }) {
             return
         }

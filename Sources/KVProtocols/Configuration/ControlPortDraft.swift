@@ -1,4 +1,4 @@
-/// A node's control port during validation. Parts that are `nil` are absent or were reported.
+/// A node's control port during validation. A part is `nil` if it is absent, or invalid and already reported.
 struct ControlPortDraft {
     private(set) var listen: Located<NetworkAddress>?
     private(set) var advertise: Located<NetworkAddress>?

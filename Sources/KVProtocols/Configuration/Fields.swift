@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// A value together with its path in the configuration and the place that it came from.
+/// A value with its JSON path in the configuration and its origin.
 struct Located<Value> {
     var value: Value
     var path: String
@@ -9,20 +9,20 @@ struct Located<Value> {
 
 extension Located: Sendable where Value: Sendable {}
 
-/// The members of one object during validation. Every accessor reports a problem and then returns `nil`, so that the
-/// other members are still checked.
+/// The fields of one JSON object during validation. If a field is invalid, its accessor reports the problem and returns
+/// `nil`, so that the other fields are still checked.
 struct Fields {
     let path: String
     let origin: Origin
     private var members: [String: JSONNode] = [:]
 
-    /// An absent object: every member is absent.
+    /// Represents an absent object, in which every field is absent.
     init(absentAt path: String, origin: Origin) {
         self.path = path
         self.origin = origin
     }
 
-    /// Reports names that are unknown or given twice; `nil` when `node` is no object.
+    /// Reports unknown and duplicate names. Returns `nil` if `node` is not an object.
     init?(_ node: JSONNode, path: String, known: [String], log: inout ProblemLog) {
         self.init(absentAt: path, origin: node.origin)
         guard case .object(let list) = node.value else {
@@ -42,7 +42,7 @@ struct Fields {
         }
     }
 
-    /// Names that were given, in order.
+    /// The names of the fields that are present, sorted.
     var names: [String] { members.keys.sorted() }
 
     func path(of name: String) -> String {
@@ -58,19 +58,19 @@ struct Fields {
 
     func node(_ name: String) -> JSONNode? { members[name] }
 
-    /// `value` as if it belonged to the absent member.
+    /// Wraps the default `value` of an absent field, with that field's path.
     func filled<Value>(_ name: String, _ value: Value) -> Located<Value> {
         Located(value: value, path: path(of: name), origin: origin)
     }
 
-    /// The member's node; reports when it is absent.
+    /// Returns the field's node, or reports that the field is missing.
     func required(_ name: String, _ log: inout ProblemLog) -> JSONNode? {
         if let node = members[name] { return node }
         log.report(path(of: name), "is missing", at: origin)
         return nil
     }
 
-    /// `nil` also when the member is absent, without a report.
+    /// Reads a string. If the field is absent, returns `nil` without reporting a problem.
     func string(_ name: String, _ log: inout ProblemLog) -> Located<String>? {
         guard let node = members[name] else { return nil }
         guard case .string(let text) = node.value else {
@@ -80,8 +80,8 @@ struct Fields {
         return Located(value: text, path: path(of: name), origin: node.origin)
     }
 
-    /// `nil` also when the member is absent, without a report, or when `parse` returns `nil`, with a report that
-    /// `expected` was not found.
+    /// Reads a string and parses it. If the field is absent, returns `nil` without reporting a problem. If `parse`
+    /// returns `nil`, reports that the string is not the `expected` form, and returns `nil`.
     func parsed<Value>(
         _ name: String, expected: String, _ log: inout ProblemLog, _ parse: (String) -> Value?
     ) -> Located<Value>? {
@@ -93,7 +93,7 @@ struct Fields {
         return Located(value: value, path: text.path, origin: text.origin)
     }
 
-    /// A whole number in `range`, `fallback` when absent. A duration or a size can also be a string with a unit.
+    /// Reads an integer in `range`, or `fallback` if absent. A duration or a size can also be a string with a unit.
     func integer(
         _ name: String, in range: ClosedRange<Int>, default fallback: Int, _ log: inout ProblemLog
     ) -> Located<Int>? {
@@ -125,7 +125,7 @@ struct Fields {
         return nil
     }
 
-    /// A Boolean, `fallback` when absent.
+    /// Reads a Boolean, or `fallback` if absent.
     func boolean(_ name: String, default fallback: Bool, _ log: inout ProblemLog) -> Located<Bool>? {
         guard let node = members[name] else { return filled(name, fallback) }
         guard case .boolean(let value) = node.value else {
@@ -136,7 +136,7 @@ struct Fields {
         return Located(value: value, path: path(of: name), origin: node.origin)
     }
 
-    /// One of an enumeration's words, `fallback` when absent.
+    /// Reads an enum case by its raw value, or `fallback` if absent.
     func word<Word: RawRepresentable & CaseIterable>(
         _ name: String, default fallback: Word, _ log: inout ProblemLog
     ) -> Located<Word>? where Word.RawValue == String {
@@ -150,7 +150,8 @@ struct Fields {
         return Located(value: word, path: text.path, origin: text.origin)
     }
 
-    /// The object inside; absent ones are empty. `nil` when it is no object, or when it is absent and required.
+    /// Reads a nested object. An absent optional object is treated as empty. Returns `nil` if the value is not an
+    /// object, or if a required object is absent.
     func object(
         _ name: String, known: [String], required isRequired: Bool = false, _ log: inout ProblemLog
     ) -> Fields? {

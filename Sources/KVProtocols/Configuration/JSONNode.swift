@@ -1,4 +1,4 @@
-/// A JSON value with its origin, so that every problem can name its place.
+/// A JSON value with its origin, so that every problem can be reported with its location.
 struct JSONNode: Hashable, Sendable {
     var value: Value
     var origin: Origin
@@ -6,15 +6,15 @@ struct JSONNode: Hashable, Sendable {
     enum Value: Hashable, Sendable {
         case null
         case boolean(Bool)
-        /// A number without fraction and exponent that fits.
+        /// A number that has no fraction or exponent and fits in an `Int64`.
         case integer(Int64)
         case number(Double)
         case string(String)
         case array([JSONNode])
-        /// In the order of the text; a name that is given twice appears twice.
+        /// The fields in source order, including duplicate names.
         case object([Member])
 
-        /// A Boolean as environment variables spell it. Other text stays a string, for the validation to report.
+        /// Parses a Boolean as environment variables spell it. Other text stays a string, which validation reports.
         init(flag text: String) {
             switch text.lowercased() {
             case "true", "1", "yes": self = .boolean(true)
@@ -26,7 +26,7 @@ struct JSONNode: Hashable, Sendable {
 
     struct Member: Hashable, Sendable {
         var name: String
-        /// Where the name stands.
+        /// The location of the name.
         var origin: Origin
         var node: JSONNode
 
@@ -37,7 +37,7 @@ struct JSONNode: Hashable, Sendable {
         }
     }
 
-    /// The word for the kind of value that a person expects in a message.
+    /// The value's type as it appears in error messages.
     var kind: String {
         switch value {
         case .null: "null"
@@ -50,14 +50,14 @@ struct JSONNode: Hashable, Sendable {
         }
     }
 
-    /// The first member of that name; `nil` also when this is no object.
+    /// The first field with this name; `nil` if there is none or this is not an object.
     func member(_ name: String) -> JSONNode? {
         guard case .object(let members) = value else { return nil }
         return members.first { $0.name == name }?.node
     }
 
-    /// Puts `node` at the end of the path of names, and creates missing objects on the way. Anything else on the way
-    /// stays as it is, and is reported by the validation.
+    /// Stores `node` at `path`, creating missing intermediate objects. A non-object along the path is left unchanged,
+    /// and validation reports it.
     mutating func set(_ path: ArraySlice<String>, to node: JSONNode) {
         guard let name = path.first else {
             self = node
@@ -77,7 +77,7 @@ struct JSONNode: Hashable, Sendable {
 
 /// Where a value of the configuration came from.
 public enum Origin: Hashable, Sendable {
-    /// A place in the text, both counted from 1; columns count characters (Unicode scalars).
+    /// A position in the text. Lines and columns start at 1, and columns count Unicode scalars.
     case text(line: Int, column: Int)
     /// A flag such as `--listen` or a variable such as `KV_NODE_LISTEN`.
     case override(String)

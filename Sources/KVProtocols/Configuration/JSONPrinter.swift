@@ -1,7 +1,7 @@
 internal import KVJSON
 
 extension JSONNode.Value {
-    /// The value as indented JSON with members in the order given. The same value always gives the same text.
+    /// The value as indented JSON, with fields in their stored order. The output is deterministic.
     func printed(indent: Int = 0) -> String {
         let inner = String(repeating: " ", count: indent + 2)
         let outer = String(repeating: " ", count: indent)
@@ -23,7 +23,7 @@ extension JSONNode.Value {
     }
 }
 
-/// The text as a JSON string, in its quotes.
+/// The text as a JSON string literal, including the quotes.
 func escaped(_ text: String) -> String {
     var json = JSONWriter()
     json.string(text)
@@ -32,7 +32,7 @@ func escaped(_ text: String) -> String {
     return String(decoding: bytes, as: UTF8.self)
 }
 
-/// An untrusted text for use in a message: on one line, at most 64 characters, in quotes.
+/// Formats untrusted text for a message: on one line, truncated to 64 characters, and quoted.
 func quoted(_ text: String) -> String {
     text.count > 64 ? escaped(String(text.prefix(64)) + "…") : escaped(text)
 }

@@ -1,13 +1,13 @@
 internal import KVJSON
 
-/// What is wrong with a text that is no JSON, and where.
+/// A JSON parse error and its location.
 struct JSONFault: Error, Hashable {
     var origin: Origin
     var message: String
 }
 
-/// Builds a tree from `JSONScanner`'s tokens and keeps every value's line and column, and duplicate names: Foundation's
-/// decoder keeps neither. It is limited to `maximumLength` bytes and `maximumDepth` levels, which also bounds the
+/// Builds a tree from `JSONScanner`'s tokens. Unlike Foundation's decoder, it preserves each value's line and column,
+/// and duplicate names. The input is limited to `maximumLength` bytes and `maximumDepth` levels, which also bounds the
 /// recursion.
 struct JSONReader {
     static let maximumLength = 4 << 20
@@ -116,7 +116,7 @@ struct JSONReader {
                 position.line += 1
                 position.column = 1
             } else if bytes[position.offset] & 0xC0 != 0x80 {
-                // Bytes that continue a character don't count.
+                // UTF-8 continuation bytes do not advance the column.
                 position.column += 1
             }
             position.offset += 1
@@ -132,7 +132,7 @@ struct JSONReader {
         fault("expected \(what), found \(found(at: offset ?? json.offset))", at: offset)
     }
 
-    /// Words the scanner's error for a person who edits the file, and points to the character to change.
+    /// Rephrases the scanner's error for a person who edits the file, and points to the character to change.
     private mutating func fault(_ error: JSONError, inTokenAt start: Int) -> JSONFault {
         let offset = error.offset
         switch error.syntax {

@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// The configuration file of a node that joins a running cluster, while it is being filled in. It lists only that
-/// node, and always names a controller's address, so the node can never create a cluster of its own.
+/// Builds the configuration file of a node that joins a running cluster. The file lists only that node, and always
+/// contains a controller's address, so the node can never create a cluster of its own.
 package struct JoinConfiguration {
     private var root: JSONNode
     private var node: JSONNode
@@ -139,10 +139,11 @@ package struct JoinConfiguration {
         return document
     }
 
-    /// Only the fields that were set, so that an edit of `listen` also changes the addresses derived from it.
+    /// The file's text. It contains only the fields that were set, so that an edit of `listen` also changes the
+    /// addresses derived from it.
     package var text: String { document.value.printed() + "\n" }
 
-    /// Makes the overrides part of `text`, and validates the result.
+    /// Writes the overrides into `text`, and validates the result.
     package mutating func apply(
         _ overrides: Overrides, knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {

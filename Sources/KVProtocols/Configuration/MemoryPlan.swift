@@ -1,6 +1,6 @@
-/// Divides `limits.memory_bytes` among the pools of a process. All sizes are in bytes.
+/// Divides `limits.memory_bytes` among the memory pools of a process. All sizes are in bytes.
 ///
-/// Each pool has its own limit, so that one kind of client cannot starve the others, and so that a request that the
+/// Each pool has its own limit, so that one kind of client cannot starve another kind, and so that a request that the
 /// control port forwards to its own node does not compete with itself.
 package struct MemoryPlan: Hashable, Sendable {
     /// The parts of a process that use memory.

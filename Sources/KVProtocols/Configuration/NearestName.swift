@@ -1,6 +1,6 @@
-/// The known name that was probably meant; `nil` when none is similar. Names are compared by the number of single
-/// characters to insert, delete, replace or swap with their neighbour; up to a third of the name, at least one, may
-/// differ. O(names × length²), lengths bounded.
+/// Returns the known name that was probably intended, or `nil` if none is similar. The edit distance counts insertions,
+/// deletions, substitutions and swaps of adjacent characters. It may be up to a third of the name's length, and one
+/// edit is always allowed. O(names × length²), with bounded lengths.
 package func nearestName(to name: String, among known: [String]) -> String? {
     let wanted = Array(name.lowercased().unicodeScalars.prefix(64))
     var best: (name: String, distance: Int)?
@@ -12,13 +12,13 @@ package func nearestName(to name: String, among known: [String]) -> String? {
     return best?.name
 }
 
-/// The end of a message about an unknown name: the nearest known one, or all of them.
+/// The hint that ends a message about an unknown name: the nearest known name, or else all known names.
 func suggestion(for name: String, among known: [String]) -> String {
     if let nearest = nearestName(to: name, among: known) { return "did you mean \(quoted(nearest))?" }
     return known.isEmpty ? "none is allowed here" : "expected one of: \(known.joined(separator: ", "))"
 }
 
-/// Optimal string alignment, three rows at a time.
+/// The optimal string alignment distance. Keeps only three rows of the matrix.
 private func editDistance(_ left: [Unicode.Scalar], _ right: [Unicode.Scalar]) -> Int {
     guard !left.isEmpty, !right.isEmpty else { return max(left.count, right.count) }
     var beforeLast = [Int](repeating: 0, count: right.count + 1)

@@ -1,13 +1,13 @@
 import Glibc
 
-/// `host:port`; an IPv6 host stands in brackets: `[::1]:8001`.
+/// A `host:port` address. An IPv6 host is written in brackets: `[::1]:8001`.
 public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
-    /// A name or a numeric address, in lower case, without brackets.
+    /// A host name or an IP address, in lowercase and without brackets.
     public let host: String
     /// 1 to 65535.
     public let port: Int
 
-    /// Parses the text form; `nil` when the text is anything else. Looks nothing up.
+    /// Parses `host:port`, or returns `nil` if the text has another form. Does not resolve names.
     public init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         let digits = text[text.index(after: colon)...]
@@ -32,7 +32,7 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// Whether only this machine can reach it.
+    /// Whether the address is reachable only from this machine.
     public var isLoopback: Bool {
         if host == "localhost" { return true }
         if let bytes = NetworkAddress.bytes(ofIPv4: host) { return bytes[0] == 127 }
@@ -41,17 +41,17 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         return isMapped ? bytes[12] == 127 : bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
-    /// Whether the address stands for every address of the machine, which works only for listening.
+    /// Whether the host is the wildcard address, which means all interfaces and is valid only for listening.
     public var isWildcard: Bool {
         (NetworkAddress.bytes(ofIPv4: host) ?? NetworkAddress.bytes(ofIPv6: host))?.allSatisfy { $0 == 0 } ?? false
     }
 
-    /// Whether two servers on one machine can't listen on these addresses at the same time.
+    /// Whether two servers on one machine would conflict if they listened on these addresses.
     func collides(with other: NetworkAddress) -> Bool {
         port == other.port && (isWildcard || other.isWildcard || canonicalHost == other.canonicalHost)
     }
 
-    /// The machine, as far as the text shows: every loopback address is the same one.
+    /// Identifies the machine without resolving names. All loopback addresses identify the same machine.
     var machine: String { isLoopback ? "localhost" : canonicalHost }
 
     private var canonicalHost: String {
@@ -66,7 +66,7 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         return (NetworkAddress(authority) ?? NetworkAddress(authority + ":80"))?.host
     }
 
-    /// Whether it is a name or a numeric IPv4 address, in lower case.
+    /// Whether `host` is a lowercase host name or an IPv4 address.
     static func isHostName(_ host: String) -> Bool {
         guard (1...253).contains(host.utf8.count) else { return false }
         if host.utf8.allSatisfy({ UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 || $0 == UInt8(ascii: ".") }) {
@@ -78,7 +78,7 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The underscore is allowed, because container engines allow it in the names of services.
+    /// Underscores are allowed, because container runtimes allow them in service names.
     private static func isHostCharacter(_ byte: UInt8) -> Bool {
         UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
             || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")

@@ -1,6 +1,6 @@
 internal import KVProtocols
 
-/// One of `nodes` during validation: parts that are `nil` were reported.
+/// One element of `nodes` during validation. An invalid part is `nil`, and its problem has been reported.
 struct NodeDraft {
     private(set) var name: Located<String>?
     private(set) var server: ServerDraft
@@ -70,7 +70,7 @@ extension NodeDraft {
 
     private static let mebibyte = 1 << 20
 
-    /// Sizes that are not given follow from `max_value_bytes`, so that raising that one alone is enough.
+    /// The default sizes are derived from `max_value_bytes`, so that raising that limit alone is enough.
     private static func limits(
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {
@@ -108,7 +108,7 @@ extension NodeDraft {
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
 
         let isBigEnough = [
-            // Base64 makes four bytes of three; the rest of the JSON takes some more.
+            // Base64 encodes three bytes as four, and the surrounding JSON needs some more.
             atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
             atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems)
                 && atLeast(

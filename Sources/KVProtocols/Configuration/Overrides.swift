@@ -3,7 +3,7 @@
 /// Only settings of a single process can be overridden. Settings that all processes of a cluster must share, such as
 /// quorums and timeouts, come only from the file, so that no process can differ by accident.
 public struct Overrides: Hashable, Sendable {
-    /// What can be overridden.
+    /// The settings that can be overridden.
     public enum Setting: String, Hashable, Sendable, CaseIterable {
         case controllerListen = "KV_CONTROLLER_LISTEN"
         case controllerAdvertise = "KV_CONTROLLER_ADVERTISE"
@@ -27,15 +27,16 @@ public struct Overrides: Hashable, Sendable {
         case logFormat = "KV_LOG_FORMAT"
         case allowInsecureNetwork = "KV_ALLOW_INSECURE_NETWORK"
 
-        /// The environment variable that sets it.
+        /// The environment variable for this setting.
         public var variable: String { rawValue }
     }
 
-    /// The configuration file, from `KV_CONFIG`; the caller reads it.
+    /// The path of the configuration file, from `KV_CONFIG`. The caller reads the file.
     public var file: String?
-    /// The node that the `node...` settings are for, from `KV_NODE_NAME` or a flag. A cluster of one node needs none.
+    /// The node to which the `node...` settings apply, from `KV_NODE_NAME` or a flag. Optional in a single-node
+    /// cluster.
     public var node: String?
-    /// Problems of the environment; `ClusterConfiguration.load` reports them with all others.
+    /// Problems in the environment, which `ClusterConfiguration.load` reports together with all other problems.
     let problems: [ConfigurationProblem]
     private var values: [Setting: Value] = [:]
 
@@ -44,13 +45,13 @@ public struct Overrides: Hashable, Sendable {
         var origin: Origin
     }
 
-    /// Overrides nothing.
+    /// Creates an empty set of overrides.
     public init() {
         problems = []
     }
 
-    /// Takes the variables whose names start with `KV_`. Unknown ones are problems that `load` reports, except those
-    /// in `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
+    /// Reads the variables whose names start with `KV_`. `load` reports unknown variables as problems, except those in
+    /// `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
     public init(environment: [String: String], alsoKnown: [String] = []) {
         var log = ProblemLog()
         let known = Setting.allCases.map(\.variable) + ["KV_CONFIG", "KV_NODE_NAME"] + alsoKnown
@@ -69,14 +70,14 @@ public struct Overrides: Hashable, Sendable {
     }
 
     /// Sets a value from a flag, which takes precedence over the environment.
-    /// - Parameter flag: the flag as a person writes it, for messages: `--listen`.
+    /// - Parameter flag: the flag as the user types it, such as `--listen`, for error messages.
     public mutating func set(_ setting: Setting, to text: String, flag: String) {
         values[setting] = Value(text: text, origin: .override(flag))
     }
 
     package subscript(setting: Setting) -> String? { values[setting]?.text }
 
-    /// Every Service has a `_SERVICE_HOST` variable, which tells its other variables from typing errors.
+    /// Every Service has a `_SERVICE_HOST` variable, which distinguishes its other variables from typos.
     private static func isSetByKubernetes(_ variable: String, in environment: [String: String]) -> Bool {
         let words: [Substring] = variable.split(separator: "_", omittingEmptySubsequences: false)
         return words.indices.contains { index in
@@ -89,7 +90,7 @@ public struct Overrides: Hashable, Sendable {
 // MARK: Applying
 
 extension Overrides {
-    /// Puts the values into the text's tree, so that they are validated like those that they replace.
+    /// Writes the overrides into the parsed JSON tree, so that they are validated like the values that they replace.
     func apply(to root: inout JSONNode, _ problems: inout ProblemLog) {
         let index = nodeIndex(in: root, &problems)
         for setting in Setting.allCases {
@@ -109,7 +110,8 @@ extension Overrides {
         }
     }
 
-    /// The place in `nodes` for a node's settings; `nil` when it is unclear, with a report if there are such settings.
+    /// The index in `nodes` to which the node settings apply. Returns `nil` if no node is selected, and reports a
+    /// problem if the name is unknown or any node setting is overridden.
     private func nodeIndex(in root: JSONNode, _ problems: inout ProblemLog) -> Int? {
         guard case .array(let nodes) = root.member("nodes")?.value else { return nil }
         let names = nodes.map { node -> String? in
@@ -149,7 +151,7 @@ extension JSONNode {
         set(["redis"], to: list)
     }
 
-    /// Changes the elements of `nodes`, or one of them.
+    /// Applies `change` to every element of `nodes`, or only to the one at `index`.
     fileprivate mutating func changeNodes(only index: Int? = nil, _ change: (inout JSONNode) -> Void) {
         guard var list = member("nodes"), case .array(var nodes) = list.value else { return }
         for position in nodes.indices where index == nil || index == position { change(&nodes[position]) }

@@ -1,4 +1,4 @@
-/// One of a node's Redis listeners during validation. Parts that are `nil` were reported.
+/// One of a node's Redis listeners during validation. An invalid part is `nil`, and its problem has been reported.
 struct RedisDraft {
     let listen: Located<NetworkAddress>?
     let advertise: Located<NetworkAddress>?
@@ -11,7 +11,7 @@ struct RedisDraft {
     static let minimumValueBytes = 65_536
     static let scriptMilliseconds: Int = 5_000
 
-    /// The node's valid list entries. Anything else is reported.
+    /// Reads the node's `redis` array, and reports invalid entries.
     static func all(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
         guard let node = fields.node("redis") else { return [] }
         let path = fields.path(of: "redis")

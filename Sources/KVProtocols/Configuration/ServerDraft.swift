@@ -1,6 +1,7 @@
 internal import KVProtocols
 
-/// The common part of the controller and a node during validation: parts that are `nil` were reported.
+/// The settings common to the controller and a node, during validation. An invalid part is `nil`, and its problem has
+/// been reported.
 struct ServerDraft {
     let path: String
     let origin: Origin
@@ -22,14 +23,14 @@ struct ServerDraft {
         log = ServerDraft.logging(fields, &problems)
     }
 
-    /// These settings as those of a separate controller.
+    /// These settings as the configuration of a separate controller.
     var controller: ControllerConfiguration? {
         guard let listen, let advertise, let publicURL, let backend = backend.value, let log else { return nil }
         return ControllerConfiguration(
             listen: listen.value, advertise: advertise.value, publicURL: publicURL.value, backend: backend, log: log)
     }
 
-    /// A base URL; that of `address` when absent.
+    /// Reads a base URL, which defaults to the URL of `address`.
     static func url(
         _ name: String, for address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
         _ problems: inout ProblemLog
@@ -38,7 +39,7 @@ struct ServerDraft {
         return fields.parsed(name, expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) { publicURL($0) }
     }
 
-    /// A required `host:port`.
+    /// Reads a required `host:port`.
     static func listenAddress(
         _ name: String, _ fields: Fields, _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
@@ -46,14 +47,14 @@ struct ServerDraft {
         return address(name, fields, &problems)
     }
 
-    /// A `host:port` that others can connect to; the address `listen` when absent.
+    /// Reads a `host:port` to which other processes can connect. Defaults to `listen`.
     static func advertisedAddress(
         _ name: String, for listen: Located<NetworkAddress>?, _ listenName: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
         guard fields.node(name) != nil else {
             guard let listen else { return nil }
-            // The result has the position of `listen`, because that is where a person corrects it.
+            // The result keeps the location of `listen`, because that is where the user corrects it.
             guard listen.value.isWildcard else { return listen }
             problems.report(
                 fields.path(of: name),
@@ -83,7 +84,7 @@ struct ServerDraft {
         fields.parsed(name, expected: "HOST:PORT with a port from 1 to 65535", &problems) { NetworkAddress($0) }
     }
 
-    /// The URL without slashes at the end; `nil` when it is more, or something else, than scheme and authority.
+    /// The URL without trailing slashes; `nil` unless it consists of only a scheme and an authority.
     private static func publicURL(_ text: String) -> String? {
         var url = Substring(text)
         while url.hasSuffix("/") { url.removeLast() }
@@ -109,7 +110,7 @@ struct BackendDraft {
 
     static let keys = ["type", "path", "library", "options"]
 
-    /// The longest path that Linux takes, without its final zero.
+    /// The longest path that Linux accepts, excluding the terminating NUL.
     static let maximumPathBytes = 4095
 
     init(_ fields: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
@@ -154,8 +155,8 @@ struct BackendDraft {
         return path
     }
 
-    /// The library that contains the engine; `nil` for an engine that comes with the program, with a problem reported
-    /// if a library is given.
+    /// Reads the shared library of a plugin backend. For a built-in backend, returns `nil`, and reports a problem if a
+    /// library is configured.
     private static func library(
         _ fields: Fields, _ factory: BackendFactory?, _ problems: inout ProblemLog
     ) -> Located<String>? {
@@ -179,8 +180,8 @@ struct BackendDraft {
         return library
     }
 
-    /// Reports unknown names only when the factory is known, and with it the list of its options. The options of a
-    /// library's engine are checked when it is opened.
+    /// Reports unknown option names only if the factory, and therefore its list of options, is known. A plugin's
+    /// options are checked when it is opened.
     private static func options(
         _ fields: Fields, _ factory: BackendFactory?, _ problems: inout ProblemLog
     ) -> [String: OptionValue]? {

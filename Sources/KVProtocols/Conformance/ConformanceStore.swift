@@ -1,17 +1,17 @@
 import Glibc
 public import KVProtocols
 
-/// An open store in a folder of its own, with shortcuts for frequent steps. Only the thread that runs the case may use
-/// it; other threads use `backend`.
+/// An open store in its own directory, with helpers for test cases. Only the thread that runs the case may use this
+/// object; other threads use `backend`.
 public final class ConformanceStore {
-    /// The engine under test. `reopen` replaces it.
+    /// The backend under test. `reopen` replaces it.
     public private(set) var backend: any StorageBackend
-    /// The folder that the engine was given.
+    /// The backend's data directory.
     public let folder: String
-    /// Where random choices of a case start.
+    /// The seed for the case's random choices.
     public let seed: UInt64
 
-    /// The amount of work that a case has done so far.
+    /// Counts the work that the case has done so far.
     public var figures = ConformanceFigures()
 
     let suite: ConformanceSuite
@@ -44,19 +44,19 @@ public final class ConformanceStore {
         BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: suite.options)
     }
 
-    /// Closes the engine and opens it again.
+    /// Closes and reopens the backend.
     public func reopen() throws {
         try backend.close()
         try open()
     }
 
-    /// Opens the engine again after it was closed or destroyed.
+    /// Reopens the backend after it was closed or destroyed.
     public func open() throws {
         ConformanceWorker.awaitStarts()
         backend = try suite.factory.open(ConformanceStore.context(suite, folder))
     }
 
-    /// Closes the engine, damages the record of a live key, opens the engine again.
+    /// Closes the backend, corrupts the record of a live key, and reopens the backend.
     public func damage(_ key: Key) throws {
         guard let value = try read(key)?.value else { throw ConformanceFailure("only a live key can be corrupted") }
         try backend.close()
@@ -75,34 +75,35 @@ public final class ConformanceStore {
         }
     }
 
-    /// - Parameter isInDirectory: whether it is enough to remove the directory. Otherwise the store is destroyed.
+    /// Deletes the store and its directory.
+    /// - Parameter isInDirectory: whether removing the directory is enough. If not, `destroy` is called first.
     func discard(isInDirectory: Bool = false) {
         if !isInDirectory, (try? backend.destroy()) == nil {
-            // The case has closed or poisoned it.
+            // `destroy` failed because the case has closed or poisoned the store.
             try? backend.close()
             suite.deleteStore(in: folder)
         }
-        do { try backend.close() } catch { /* The case has said what matters; the folder goes either way. */  }
+        do { try backend.close() } catch { /* The case already has its result; the directory is removed anyway. */  }
         FileTree.remove(folder)
     }
 
-    /// Adds the mistake that usually causes it to any failure of `steps`.
+    /// Runs `steps`, and adds `mistake` as the likely cause to any failure.
     func blaming<Value>(_ mistake: Mistake, _ steps: () throws -> Value) throws -> Value {
         do {
             return try steps()
         } catch let skip as ConformanceSkip {
             throw skip
         } catch let error as StorageError where error.code == .damaged {
-            // Its message is for operators, and would suggest a repair.
+            // The error's own message is meant for operators, and would suggest a repair.
             throw ConformanceFailure(mistake.explaining("the backend returned other bytes than were written"))
         } catch {
             throw ConformanceFailure(mistake.explaining("\(error)"))
         }
     }
 
-    // MARK: Short forms
+    // MARK: Helpers
 
-    /// A record of `key` with a version higher than those before.
+    /// Creates a record for `key` with a higher version than all earlier records.
     public func record(_ key: Key, _ value: [UInt8]?, expiresAt: UInt64 = 0) -> Record {
         sequence += 1
         let version = Version(ballot: Ballot(counter: 7, node: NodeID(3)), sequence: sequence)
@@ -120,7 +121,7 @@ public final class ConformanceStore {
     /// Reads from the key's own partition.
     public func read(_ key: Key) throws -> Record? { try backend.read(key.partition, key) }
 
-    /// All entries of a request, page by page.
+    /// Returns all entries that match the request, reading page after page.
     public func scan(_ request: ScanRequest) throws -> [ScanPage.Entry] {
         var request = request
         var entries: [ScanPage.Entry] = []
@@ -131,7 +132,7 @@ public final class ConformanceStore {
                 "a page with limit \(request.limit) has \(page.entries.count) entries")
             entries += page.entries
             if page.isLast { return entries }
-            // A store that starts again from the beginning would lead to an endless loop.
+            // A backend that restarts from the first key would cause an infinite loop.
             if let after = request.after, let first = page.entries.first {
                 try expect(after < first.key, "a page after \(after) starts with \(first.key)")
             }
@@ -142,7 +143,7 @@ public final class ConformanceStore {
         }
     }
 
-    /// The keys of a request, page by page.
+    /// Returns all keys of a scan, reading page after page.
     public func keys(
         _ partition: PartitionID, after: Key? = nil, prefix: String = "", limit: Int = 1000, values: Bool = true
     ) throws -> [Key] {
@@ -156,13 +157,14 @@ public final class ConformanceStore {
         if !condition { throw ConformanceFailure(message()) }
     }
 
-    /// Fails the case unless both are equal, and shows both.
+    /// Fails the case unless the values are equal. The message shows both.
     public func expectEqual<Value: Equatable>(_ found: Value, _ wanted: Value, _ what: String) throws {
         guard found != wanted else { return }
         throw ConformanceFailure("\(what): expected \(brief(wanted)), found \(brief(found))")
     }
 
-    /// Fails the case unless `statistics` counts about `wanted` records: estimates may be off by half and by 100.
+    /// Fails the case unless `statistics` reports about `wanted` records. The tolerance is half of `wanted` plus 100,
+    /// because the count may be an estimate.
     public func expectCount(_ wanted: UInt64, _ what: String) throws {
         let found = try backend.statistics().keys
         let tolerance = wanted / 2 + 100
@@ -193,9 +195,9 @@ extension Key {
     var partition: PartitionID { partition(of: ConformanceSuite.partitions) }
 }
 
-/// Examines and removes the files that engines leave behind.
+/// Inspects and removes the files that backends create.
 enum FileTree {
-    /// The names in a folder, without `.` and `..`, in order; empty when it can't be read.
+    /// The sorted names in a directory, without `.` and `..`; empty if the directory cannot be read.
     static func names(_ folder: String) -> [String] {
         guard let stream = opendir(folder) else { return [] }
         defer { closedir(stream) }
@@ -209,13 +211,13 @@ enum FileTree {
         return names.sorted()
     }
 
-    /// Removes a folder and everything in it; follows no links.
+    /// Removes a directory recursively. Does not follow symbolic links.
     static func remove(_ folder: String) {
         for name in names(folder) where unlink("\(folder)/\(name)") != 0 { remove("\(folder)/\(name)") }
         rmdir(folder)
     }
 
-    /// All bytes of a file; none when it can't be read.
+    /// The contents of a file; empty if it cannot be read.
     static func content(_ path: String) -> [UInt8] {
         guard let file = fopen(path, "r") else { return [] }
         defer { fclose(file) }
@@ -226,7 +228,7 @@ enum FileTree {
         }
     }
 
-    /// The paths of all regular files below a folder, in order.
+    /// The paths of all regular files below a directory, recursively and in order.
     static func files(below folder: String) -> [String] {
         var result: [String] = []
         for name in names(folder) {

@@ -1,55 +1,56 @@
 public import KVProtocols
 
-/// The tests that a storage engine must pass before a node may trust it. Works with any test framework, or none:
+/// The tests that a backend must pass before a node can rely on it. Works with any test framework, or none:
 ///
 ///     let suite = ConformanceSuite(MyBackend.factory)
 ///     for test in ConformanceSuite.cases { try suite.run(test) }
 ///
-/// Each case gets a folder and a store of its own, so cases may run in any order and at the same time. If the
-/// options name a store outside the folder, it must be empty, and cases must run one at a time.
+/// Each case gets its own directory and store, so cases may run in any order and concurrently. If the options refer to
+/// a store outside the directory, that store must be empty, and cases must run one at a time.
 public struct ConformanceSuite: Sendable {
-    /// Every case, in the order in which failures are best repaired.
+    /// All cases, in the order in which their failures are best fixed.
     public static let cases: [ConformanceCase] =
         basicCases + pointCases + limitCases + scanCases + wipeCases + metadataCases + keyCases + reopenCases
         + errorCases
         + churnCases
         + concurrencyCases + randomCases + damageCases + crashCases + faultCases + longCases
 
-    /// Opens the engine under test.
+    /// Opens the backend under test.
     public let factory: BackendFactory
-    /// The engine's options, as in the configuration file.
+    /// The backend's options, as in the configuration file.
     public let options: [String: OptionValue]
-    /// The folder in which each case creates and afterwards removes its own.
+    /// The directory in which each case creates, and later removes, its own subdirectory.
     public let temporaryFolder: String
-    /// Where random cases start; a failure names it, and the same seed repeats the same operations.
+    /// The seed for randomized cases. Failures report it, and the same seed repeats the same operations.
     public let seed: UInt64
-    /// Changes the stored bytes of one record behind the engine's back; see `ConformanceSuite.init`.
+    /// Corrupts the stored bytes of one record, bypassing the backend. See `ConformanceSuite.init`.
     public let damage: Damage
-    /// Starts the processes that are killed or made to fail.
+    /// Starts the worker processes, which the suite kills or injects faults into.
     public let worker: ConformanceWorker?
-    /// Whether to run cases that take minutes, and to test much more in others.
+    /// Whether to run the cases that take minutes, and to run other cases much more thoroughly.
     public let isLong: Bool
-    /// Suffixes of files that are written through a memory map, and which the engine recreates when they are missing or
-    /// have arbitrary content. For other mapped files a power cut can't be simulated.
+    /// The name suffixes of memory-mapped files that the backend recreates if they are missing or contain garbage. A
+    /// power cut cannot be simulated if the backend writes any other file through a memory map.
     public var rebuildableFiles = ["-shm", "lock.mdb", ".mdb-lock", ".new-lock"]
-    /// Called now and then with the current step of a case.
+    /// Called periodically with the current step of a case.
     public var progress: @Sendable (String) -> Void = { _ in }
 
-    /// A hook that flips at least one bit of the value of `key`'s stored record in the files of `folder`.
+    /// A hook that flips at least one bit in the stored value of `key`, in the files of `folder`.
     ///
-    /// Called while the store is closed. The record is live and its value occurs nowhere else in the folder.
+    /// It is called while the store is closed. The record is live, and its value occurs nowhere else in the directory.
     public typealias Damage = @Sendable (_ folder: String, _ key: Key, _ value: [UInt8]) throws -> Void
 
     /// The number of partitions of every store that the suite opens.
     public static let partitions = 8
 
     /// - Parameters:
-    ///   - factory: opens the engine; called with an empty folder of mode 0700, or with one that it filled before.
-    ///   - options: passed to the engine at each open.
-    ///   - temporaryFolder: an existing folder on the file system to test on.
+    ///   - factory: opens the backend. It is called with an empty directory of mode 0700, or with one that the backend
+    ///     has used before.
+    ///   - options: passed to the backend each time it is opened.
+    ///   - temporaryFolder: an existing directory on the file system to test on.
     ///   - seed: for cases that choose operations at random.
-    ///   - damage: flips bits of a stored value; by default in the files that contain the value unencoded.
-    ///   - worker: without it, cases that need a process of their own are skipped.
+    ///   - damage: flips bits of a stored value. The default searches the files for the unencoded value.
+    ///   - worker: without it, cases that need a separate process are skipped.
     ///   - isLong: makes some cases take minutes instead of seconds.
     public init(
         _ factory: BackendFactory, options: [String: OptionValue] = [:], temporaryFolder: String = "/tmp",
@@ -65,16 +66,16 @@ public struct ConformanceSuite: Sendable {
         self.isLong = isLong
     }
 
-    /// Runs one case on a fresh store, and removes its folder afterwards.
-    /// - Returns: whether it passed, or why it doesn't apply to this engine.
-    /// - Throws: the engine's error, with the name of the case.
+    /// Runs one case on a new store, and removes its directory afterwards.
+    /// - Returns: `.passed`, or the reason that the case does not apply to this backend.
+    /// - Throws: the backend's failure, with the name of the case.
     @discardableResult
     public func run(_ test: ConformanceCase) throws(ConformanceFailure) -> ConformanceOutcome {
         var figures = ConformanceFigures()
         return try run(test, &figures)
     }
 
-    /// As above, and adds the amount of work to `figures`, even when the case fails.
+    /// Like `run(_:)`, and adds the work done to `figures`, even if the case fails.
     public func run(
         _ test: ConformanceCase, _ figures: inout ConformanceFigures
     ) throws(ConformanceFailure) -> ConformanceOutcome {
@@ -126,9 +127,9 @@ public struct ConformanceSuite: Sendable {
 
 /// One requirement, and the code that checks it.
 public struct ConformanceCase: Sendable, CustomStringConvertible {
-    /// What an engine or a caller must provide for a case to make sense.
+    /// The prerequisites of a case, which is skipped if the backend or the caller does not meet them.
     public enum Need: Hashable, Sendable {
-        /// Nothing: every engine must pass.
+        /// No prerequisites: every backend must pass.
         case nothing
         /// `capabilities.durable`.
         case durability
@@ -140,10 +141,10 @@ public struct ConformanceCase: Sendable, CustomStringConvertible {
         case time
     }
 
-    /// A sentence that describes the right behaviour of the engine. Unique within the suite.
+    /// A sentence that describes the required behaviour. Unique within the suite.
     public let name: String
     public let need: Need
-    /// Throws a `ConformanceFailure` when the store behaves otherwise.
+    /// Throws a `ConformanceFailure` if the store violates the requirement.
     public let body: @Sendable (ConformanceStore) throws -> Void
 
     /// Creates a custom case, which `ConformanceSuite.run` runs like those of the suite.
@@ -158,9 +159,9 @@ public struct ConformanceCase: Sendable, CustomStringConvertible {
     public var description: String { name }
 }
 
-/// An engine's violation of the contract.
+/// A backend's violation of the contract.
 public struct ConformanceFailure: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The expected and the actual behaviour, for people.
+    /// A human-readable description of the expected and the actual behaviour.
     public let message: String
 
     public init(_ message: String) { self.message = message }
@@ -175,23 +176,23 @@ public enum ConformanceOutcome: Hashable, Sendable {
     case skipped(String)
 }
 
-/// Thrown by a case that finds out while it runs that it can't test this engine here.
+/// Thrown by a running case that finds that it cannot test this backend in this environment.
 public struct ConformanceSkip: Error, Hashable, Sendable {
-    /// Why, for a person.
+    /// A human-readable explanation.
     public let reason: String
 
     public init(_ reason: String) { self.reason = reason }
 }
 
-/// The amount of work of a case.
+/// Counts the work that a case has done.
 public struct ConformanceFigures: Hashable, Sendable {
-    /// States of the disk that a power cut may leave, which were opened and checked.
+    /// The simulated disk states after a power cut that were opened and checked.
     public var crashStates = 0
-    /// System calls that were made to fail.
+    /// The system calls into which a fault was injected.
     public var faults = 0
-    /// Operations of random scripts.
+    /// The operations that random scripts performed.
     public var operations = 0
-    /// Files that were damaged and then read.
+    /// The files that were corrupted and then read.
     public var damages = 0
 
     public init() {}

@@ -1,11 +1,11 @@
 public import KVProtocols
 
-/// A reproducible stream of batches and the state that they lead to: the same seed gives the same batches on every
-/// machine, so that two engines can be compared, and a failure repeated.
+/// A reproducible sequence of batches, and the state that results from them. The same seed produces the same batches on
+/// every machine, so that two backends can be compared and a failure reproduced.
 public struct RandomHistory: Sendable {
-    /// The records that an engine must hold after all batches so far.
+    /// The records that a backend must contain after all batches so far.
     public private(set) var records: [Key: Record] = [:]
-    /// The metadata that an engine must hold after all batches so far.
+    /// The metadata that a backend must contain after all batches so far.
     public private(set) var metadata: [MetadataScope: [String: [UInt8]]] = [:]
     /// Every key that the history may use.
     public let keys: [Key]
@@ -15,9 +15,9 @@ public struct RandomHistory: Sendable {
     private var sequence: UInt64 = 0
 
     /// - Parameters:
-    ///   - seed: chooses the history.
-    ///   - partitions: the number of partitions of the stores it is for.
-    ///   - keyCount: few keys make many overwrites, many keys make long scans.
+    ///   - seed: selects the history.
+    ///   - partitions: the number of partitions in the stores under test.
+    ///   - keyCount: the number of keys. Fewer keys cause more overwrites, and more keys cause longer scans.
     public init(seed: UInt64, partitions: Int, keyCount: Int = 60) {
         self.partitions = partitions
         random = SplitMix64(seed: seed)
@@ -27,14 +27,14 @@ public struct RandomHistory: Sendable {
         }
     }
 
-    /// The next batch: 1 to 40 operations, among them rarely a wipe. `records` and `metadata` follow.
+    /// Generates the next batch of 1 to 40 operations, which rarely include a wipe. Updates `records` and `metadata`.
     public mutating func nextBatch() -> [StorageOperation] {
         let batch = (0..<1 + random.below(40)).map { _ in nextOperation() }
         for operation in batch { follow(operation) }
         return batch
     }
 
-    /// A number from 0 to `bound` - 1, from the same stream.
+    /// A random number in `0..<bound`, from the same generator as the batches.
     public mutating func choice(below bound: Int) -> Int { random.below(bound) }
 
     private mutating func nextOperation() -> StorageOperation {

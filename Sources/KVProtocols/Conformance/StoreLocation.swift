@@ -1,6 +1,6 @@
 package import KVProtocols
 
-/// Where a backend keeps its data. Released backends declare nothing about that, so it is found by experiment.
+/// Where a backend keeps its data. Released backends do not declare this, so it is determined by experiment.
 package enum StoreLocation: Sendable {
     case directory
     /// Elsewhere, such as on a database server.
@@ -8,9 +8,11 @@ package enum StoreLocation: Sendable {
 
     private static let marker: String = "location_test"
 
-    /// Writes to a new store, and looks for the write through a copy of the directory that was made before it.
-    /// - Returns: `nil` if the backend fails in another way, which the caller's own use of it will report.
-    /// - Throws: if the options name a store that is not empty, which stays unchanged, or one that cannot be deleted.
+    /// Copies the directory of a new store, writes to the original, and checks whether the write is visible through the
+    /// copy.
+    /// - Returns: `nil` if the backend fails in another way, which the caller will detect when it uses the backend.
+    /// - Throws: if the options refer to a store that cannot be deleted, or that is not empty. A non-empty store is
+    ///   left unchanged.
     package static func of(
         _ factory: BackendFactory, options: [String: OptionValue], in parent: String
     ) throws(ConformanceFailure) -> StoreLocation? {
@@ -28,7 +30,7 @@ package enum StoreLocation: Sendable {
         }
     }
 
-    /// - Throws: like `of`, and for a store outside its directory.
+    /// - Throws: the errors of `of`, and an error if the data is outside the directory.
     package static func requireMeasurable(
         _ factory: BackendFactory, options: [String: OptionValue], in parent: String
     ) throws(ConformanceFailure) {

@@ -2,9 +2,9 @@ import Synchronization
 package import KVProtocols
 import KVSystem
 
-/// Real threads for blocking calls, which the pool of Swift's concurrency must not run.
+/// Runs blocking calls on dedicated threads, because they must not run in Swift's cooperative thread pool.
 package enum Threads {
-    /// The place where a thread leaves its result.
+    /// Holds one thread's result.
     private final class Slot<Value: Sendable, Problem: Error>: Sendable {
         let result = Mutex<Result<Value, Problem>?>(nil)
     }
@@ -21,7 +21,7 @@ package enum Threads {
         for outcome in outcomes { try outcome.get() }
     }
 
-    /// Runs `body` on `count` threads, with their numbers from 0, and waits for all that were started.
+    /// Runs `body` on `count` threads, numbered from 0, and waits for all threads that were started.
     /// - Returns: their results, in order.
     package static func results<Value: Sendable, Problem: Error>(
         _ count: Int, _ body: @escaping @Sendable (Int) throws(Problem) -> Value

@@ -7,9 +7,9 @@ public struct ConformanceVerification: Sendable {
     /// The result of one case.
     public struct Result: Sendable {
         public let name: String
-        /// `nil` when it failed.
+        /// `nil` if the case failed.
         public let outcome: ConformanceOutcome?
-        /// The engine's error; empty when there is none.
+        /// The failure message; empty if the case did not fail.
         public let failure: String
         public let figures: ConformanceFigures
         public let duration: Duration
@@ -61,7 +61,7 @@ public struct ConformanceVerification: Sendable {
 
     /// - Parameters:
     ///   - suite: the backend to test, and how to run it.
-    ///   - only: runs the cases whose names contain this, without regard to case; all when it is empty.
+    ///   - only: runs only the cases whose names contain this text, ignoring case. If it is empty, all cases run.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
         cases = ConformanceSuite.cases.filter { ConformanceVerification.selects($0.name, only: only) }
@@ -71,8 +71,8 @@ public struct ConformanceVerification: Sendable {
         only.isEmpty || name.lowercased().contains(only.lowercased())
     }
 
-    /// Runs the cases one after the other, on the caller's thread.
-    /// - Parameter report: called after each.
+    /// Runs the cases one at a time, on the caller's thread.
+    /// - Parameter report: called after each case.
     public func run(_ report: (Result) -> Void) -> Summary {
         var summary = Summary()
         for test in cases {
@@ -101,7 +101,7 @@ extension ConformanceSuite {
 }
 
 extension ConformanceFigures {
-    /// The figures that aren't zero, in words.
+    /// The nonzero counts as text.
     public var text: String {
         let parts = [
             (crashStates, "crash states"), (faults, "injected faults"), (operations, "random operations"),

@@ -1,15 +1,15 @@
-/// Who performed an administrative or destructive action. It never contains a value or a secret.
+/// Records an administrative or destructive action, and who performed it. It never contains a stored value or a secret.
 package struct AuditRecord: Hashable, Sendable, Codable {
-    /// The limit of each text, in Unicode scalars.
+    /// The maximum length of each text field, in Unicode scalars.
     package static let maximumLength = 200
-    /// The most records in one heartbeat.
+    /// The maximum number of records in one heartbeat.
     package static let batchSize = 32
 
-    /// Random. It links the event to the log line, and identifies a record that is delivered twice.
+    /// A random ID that links the event to its log line, and detects duplicate deliveries.
     package var id: String
-    /// When the action ended, in milliseconds since 1970. The event can be later.
+    /// When the action finished, in milliseconds since 1970. The cluster event may have a later time.
     package var timeMs: UInt64
-    /// Such as `token.add`.
+    /// The action's name, such as `token.add`.
     package var action: String
     /// The parameters, as text from the client. Empty if there are none.
     package var target: String
@@ -19,18 +19,19 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     package var client: String
     /// The `host:port` of the process that forwarded the request.
     package var via: String?
-    /// An `Outcome`, as text because a later release may send others.
+    /// The raw value of an `Outcome`. It is a string because a later release may add outcomes.
     package var outcome: String
 
     package enum Outcome: String, Sendable {
         case ok, started, failed
-        /// A restore stopped before it had gone through all keys.
+        /// A restore stopped before it had processed all keys.
         case interrupted
         /// The action failed, but may have taken effect.
         case unknown
     }
 
-    /// Whether applications and scripts may perform the action at any rate. Such records never displace others.
+    /// Whether applications and scripts may perform the action arbitrarily often. Such records never evict other
+    /// records.
     package static func isRoutine(_ action: String) -> Bool {
         ["keys.delete_prefix", "redis.flushall", "redis.flushdb"].contains(action) || action.hasPrefix("snapshot.")
     }
@@ -43,7 +44,7 @@ package struct AuditRecord: Hashable, Sendable, Codable {
         (self.token, self.client, self.via, self.outcome) = (token, client, via, outcome)
     }
 
-    /// The record with its texts cut to `maximumLength`.
+    /// The record with its text fields truncated to `maximumLength`.
     package var truncated: AuditRecord {
         func cut(_ text: String) -> String {
             guard text.unicodeScalars.count > Self.maximumLength else { return text }
@@ -56,6 +57,6 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 }
 
 extension ClusterLevel {
-    /// The first level at which a controller can read stored events of an unknown kind after a rollback.
+    /// The first level at which a controller can, after a rollback, read stored events of a kind that it does not know.
     package static let auditEvents = 7
 }

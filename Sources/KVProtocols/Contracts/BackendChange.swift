@@ -1,8 +1,8 @@
-/// A conversion of a running node's data to another backend, or a compaction, which is a conversion to the same one.
+/// A conversion of a running node's data to another backend, or a compaction, which converts to the same backend.
 package struct BackendChange: Hashable, Sendable, Codable {
     package enum State: String, Hashable, Sendable, Codable { case running, finished, failed }
 
-    /// Tells this change from the node's others. For a compaction it is the number of the request.
+    /// Distinguishes this change from other changes on the node. For a compaction, it is the number of the request.
     package var id: UInt64
     package var from: String
     package var to: String
@@ -12,7 +12,7 @@ package struct BackendChange: Hashable, Sendable, Codable {
     package var bytesBefore: UInt64 = 0
     /// The size on disk once the change has finished.
     package var bytesAfter: UInt64?
-    /// Why it failed. The node still serves all its data.
+    /// The reason that the change failed. The node still serves all its data.
     package var error: String?
 
     package init(id: UInt64, from: String, to: String) {

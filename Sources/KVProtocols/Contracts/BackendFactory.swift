@@ -1,20 +1,20 @@
-/// Opens one type of backend. The registry is a list of these; a third party adds its own to the list.
+/// Opens one type of backend. The backend registry is a list of factories, to which a third party can add its own.
 public struct BackendFactory: Sendable {
-    /// The word in the configuration file: `a-z0-9_`.
+    /// The backend's `type` in the configuration file, consisting of `a-z0-9_`.
     public let type: String
     /// One line for `kv backend list`.
     public let summary: String
-    /// The names that `options` may have.
+    /// The valid option names.
     public let options: [String]
     /// The type, range and default of each option. Empty for a factory that only names its options.
     public let declaredOptions: [OptionDeclaration]
-    /// Whether the engine is loaded from a shared library. The option `library` names it, which is a field beside
-    /// `options` in the configuration file. Only the library knows which other options exist.
+    /// Whether the backend is loaded from a shared library. The option `library` names that library; in the
+    /// configuration file, it is a field next to `options`. Only the library knows which other options exist.
     public let loadsLibrary: Bool
-    /// Opens the engine in `context.path`, which exists, belongs to this process alone and has mode 0700. Creates the
-    /// engine when the folder is empty.
+    /// Opens the backend in `context.path`, which exists, has mode 0700 and is used by no other process. Creates a new
+    /// store if the directory is empty.
     public let open: @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
-    /// Reports what is known about the backend without opening a store. It may load a library, but writes nothing.
+    /// Describes the backend without opening a store. It may load a library, but writes nothing.
     public let describe: Describe
     package private(set) var files = BackendFiles.unknown
 
@@ -65,7 +65,8 @@ public struct BackendFactory: Sendable {
         self.open = open
     }
 
-    /// This factory with another `open`, for wrappers. Everything else is kept, including the declarations.
+    /// Returns a copy with a different `open`, for wrapping a backend. Everything else is kept, including the
+    /// declarations.
     public func opening(
         with open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) -> BackendFactory {
@@ -117,7 +118,7 @@ public struct BackendFactory: Sendable {
 }
 
 extension [String: OptionValue] {
-    /// These options for printing.
+    /// These options with the values of `names` masked, for printing.
     package func masking(_ names: Set<String>) -> Self {
         merging(names.map { ($0, .string(OptionDeclaration.mask)) }) { _, mask in mask }
     }
@@ -136,13 +137,13 @@ public struct BackendDescription: Hashable, Sendable {
     }
 }
 
-/// The parameters with which an engine is opened.
+/// The parameters with which a backend is opened.
 public struct BackendContext: Sendable {
-    /// The data folder. Entries that start with `.kv` belong to the node (journal, lock), not to the engine. An engine
-    /// that needs hidden files names them `.backend...`. Its files may be moved to another directory while it is
-    /// closed, and a user's files may be next to them.
+    /// The data directory. Entries whose names start with `.kv` (the journal and the lock) belong to the node, not to
+    /// the backend. A backend's own hidden files must start with `.backend`. The backend's files may be moved to
+    /// another directory while it is closed, and the directory may also contain a user's files.
     public var path: String
-    /// The number of partitions of the cluster; the same at every open of a folder.
+    /// The cluster's number of partitions. It is the same each time a directory is opened.
     public var partitions: Int
     public var options: [String: OptionValue]
     /// The highest `ClusterLevel` whose formats a new store may use. It is below the newest while the cluster can still
@@ -156,7 +157,7 @@ public struct BackendContext: Sendable {
     }
 }
 
-/// A value of an engine's `options` in the configuration file.
+/// The value of one of a backend's `options` in the configuration file.
 public enum OptionValue: Hashable, Sendable {
     case string(String)
     case integer(Int64)

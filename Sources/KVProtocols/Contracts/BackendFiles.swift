@@ -1,9 +1,9 @@
-/// Which entries of a data directory are a backend's, apart from those that start with `.backend`. Maintenance leaves
-/// all others where they are.
+/// The entries of a data directory that belong to a backend, in addition to those that start with `.backend`.
+/// Maintenance operations leave all other entries in place.
 package enum BackendFiles: Hashable, Sendable {
     case named(Set<String>)
     /// Every regular file whose name does not start with a dot. Such a backend cannot share its directory.
     case everyFile
-    /// Only the backend's own `destroy` can tell.
+    /// Only the backend's own `destroy` knows its files.
     case unknown
 }

@@ -2,12 +2,12 @@
 import CChecksum
 #endif
 
-/// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78) as a running value: update it with pieces in order, then read
-/// `value`.
+/// An incremental CRC-32C (Castagnoli, reflected polynomial 0x82F63B78). Call `update` with each piece in order, then
+/// read `value`.
 ///
-/// Processors with an instruction for it (x86-64 with SSE 4.2) reach about 20 GB/s for long input, and more than twice
-/// that if they multiply polynomials 512 bits at a time. Others use tables, eight bytes per step ("slicing by 8",
-/// Kounavis and Berry, ISCC 2005), at about 1 GB/s.
+/// CPUs with a CRC instruction (x86-64 with SSE 4.2) reach about 20 GB/s on long input, and more than twice that with
+/// 512-bit carry-less multiplication. Other CPUs use lookup tables, eight bytes per step ("slicing by 8", Kounavis and
+/// Berry, ISCC 2005), at about 1 GB/s.
 public struct CRC32C: Sendable {
     private var state: UInt32 = 0xFFFF_FFFF
 
@@ -33,8 +33,8 @@ public struct CRC32C: Sendable {
         state = CRC32C.inLanes(state, bytes)
     }
 
-    /// Copies `bytes` to `target`, which must have room for them, and adds the copied bytes to the checksum. This saves
-    /// up to the time that the processor needs to read the copy again.
+    /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. Compared with
+    /// two separate steps, this saves up to the cost of reading the copy again.
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
@@ -54,7 +54,7 @@ public struct CRC32C: Sendable {
         }
     }
 
-    /// The size of a piece that fits into the first-level cache of any processor together with its source.
+    /// A chunk size at which source and copy together fit in the L1 cache of any CPU.
     private static let copiedAtOnce = 12 << 10
 
     public static func checksum(_ bytes: [UInt8]) -> UInt32 {
@@ -63,9 +63,10 @@ public struct CRC32C: Sendable {
         return crc.value
     }
 
-    // MARK: With instructions
+    // MARK: Hardware implementation
 
-    /// The running state after more bytes, in lanes if the processor has the instruction for it.
+    /// Updates the state with the CRC instruction, in parallel lanes. Falls back to tables if the CPU lacks the
+    /// instruction.
     static func inLanes(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         #if arch(x86_64)
         if let tables = CRC32C.laneTables {
@@ -79,12 +80,12 @@ public struct CRC32C: Sendable {
 
     #if arch(x86_64)
     private static let folds = kv_crc32c_folds() != 0
-    /// The minimum length for folding, as shorter input is as fast in lanes. At least 64, which `kv_crc32c_fold`
-    /// demands.
+    /// The minimum length for folding, because lanes are as fast on shorter input. `kv_crc32c_fold` requires at least
+    /// 64.
     private static let foldedFrom = 128
 
-    /// Four tables of 256 entries for long lanes, then four for short ones. Table k maps byte k of a state to its value
-    /// after a lane of zeros. `nil` if the processor lacks the instruction.
+    /// Four tables of 256 entries for long lanes, then four for short lanes. Table k maps byte k of a state to its
+    /// value after a lane of zeros. `nil` if the CPU lacks the instruction.
     private static let laneTables: [UInt32]? =
         kv_crc32c_exists() == 0 ? nil : tables(lane: Int(KV_CRC32C_LONG_LANE)) + tables(lane: Int(KV_CRC32C_SHORT_LANE))
 
@@ -97,9 +98,9 @@ public struct CRC32C: Sendable {
     }
     #endif
 
-    // MARK: By tables
+    // MARK: Table implementation
 
-    /// The running state after more bytes; on every machine the same as the instruction's.
+    /// Updates the state with lookup tables. On every machine, the result equals that of the CRC instruction.
     static func bySoftware(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         tables.withUnsafeBufferPointer { tables in
             var crc = state
@@ -128,7 +129,7 @@ public struct CRC32C: Sendable {
         return result
     }
 
-    /// Eight tables of 256 in a row; table k gives the effect of a byte that k more bytes follow.
+    /// Eight consecutive tables of 256 entries. Table k gives the effect of a byte that is followed by k more bytes.
     private static let tables: [UInt32] = {
         var tables = [UInt32](repeating: 0, count: 8 * 256)
         for index in 0..<256 {

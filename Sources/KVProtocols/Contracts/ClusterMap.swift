@@ -1,26 +1,28 @@
-/// The state that the controller publishes: every partition's membership, the nodes, the policy. A newer epoch replaces
-/// an older one, whichever node it comes from.
+/// The state that the controller publishes: each partition's membership, the nodes and the replication policy. A map
+/// with a higher epoch replaces an older map, regardless of which node it comes from.
 public struct ClusterMap: Hashable, Sendable, Codable {
-    /// Drawn at random when the cluster was created.
+    /// The cluster ID, chosen at random when the cluster is created.
     public var cluster: UInt64
     public var name: String
-    /// Only grows.
+    /// The map's version, which only increases.
     public var epoch: UInt64
-    /// The wanted number of copies, and the quorums for new memberships.
+    /// The desired replication factor, and the quorum sizes for new memberships.
     public var policy: ReplicationPolicy
-    /// The policy for memberships without quorum sizes of their own, which are older than level 6. `nil`: `policy`.
+    /// The policy for memberships that predate level 6, and so have no quorum sizes of their own. If `nil`, `policy`
+    /// applies.
     public var formerPolicy: ReplicationPolicy?
-    /// See `ClusterLevel`. Only grows.
+    /// The cluster level, which only increases. See `ClusterLevel`.
     public var level: Int
-    /// In order of node id. Removed nodes are absent.
+    /// Sorted by node ID. Removed nodes are not listed.
     public var nodes: [NodeInfo]
-    /// Entry i belongs to partition i; the count is a power of two fixed for the life of the cluster.
+    /// The membership of each partition, indexed by partition number. The count is a power of two, and is fixed for the
+    /// life of the cluster.
     public var partitions: [Membership]
     /// The membership of the system partition; `nil` with a separate controller.
     package var system: Membership?
-    /// The controller's encoded state, only in a map that creates the system partition.
+    /// The controller's encoded initial state. Present only in a map that creates the system partition.
     package var seed: String?
-    /// The nodes that recoveries have continued without, until their names have returned or were removed.
+    /// The nodes that recoveries have dropped. A node stays listed until its name rejoins or is removed.
     package var dropped: [NodeInfo]?
 
     public init(
@@ -57,7 +59,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         dropped = try container.decodeIfPresent([NodeInfo].self, forKey: .dropped)
     }
 
-    /// For a map of level 5, exactly the bytes that programs of that level write: later members are omitted.
+    /// A level 5 map encodes to exactly the bytes that level 5 binaries write, because newer fields are omitted.
     public func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
         try container.encode(cluster, forKey: .cluster)
@@ -73,7 +75,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         try container.encodeIfPresent(dropped, forKey: .dropped)
     }
 
-    /// The policy that counts in memberships without quorum sizes of their own.
+    /// The policy that applies to memberships without their own quorum sizes.
     public var unsizedPolicy: ReplicationPolicy { formerPolicy ?? policy }
 
     public func node(_ id: NodeID) -> NodeInfo? { nodes.first { $0.id == id } }
@@ -82,27 +84,28 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     public func partition(of key: Key) -> PartitionID { key.partition(of: partitions.count) }
 }
 
-/// A node as the cluster knows it: its addresses, and the minimum that it must show to be accepted.
+/// A node's entry in the cluster map: its addresses, and the identity that it must present to be accepted.
 public struct NodeInfo: Hashable, Sendable, Codable {
     public var id: NodeID
     public var name: String
-    /// `host:port` at which clients and the controller reach its HTTP server.
+    /// The `host:port` at which clients and the controller reach the node's HTTP server.
     public var address: String
-    /// `host:port` at which peers reach it.
+    /// The `host:port` at which peers reach the node.
     public var peerAddress: String
     public var incarnation: UInt64
-    /// The boot counter that the controller has seen; a peer that shows a lower one was rolled back.
+    /// The last boot counter that the controller has seen. A peer that presents a lower one was rolled back.
     public var boot: UInt64
-    /// Replicas of a partition are kept in different zones where there are enough. Empty: a zone of its own.
+    /// The node's failure domain. A partition's replicas are placed in different zones if there are enough zones. If
+    /// empty, the node is in a zone of its own.
     public var zone: String
     /// Whether the node's replicas are being moved away.
     public var isDraining: Bool
-    /// `host:port` of its admin API, if it can run the embedded controller.
+    /// The `host:port` of the node's admin API, if it can run the embedded controller.
     package var controlAddress: String?
-    /// Certificates for this name that were issued earlier belong to a removed node or an unused invitation. In seconds
-    /// since 1970. A date, unlike a fingerprint, admits renewed certificates without the controller.
+    /// A time in seconds since 1970. Certificates for this name that were issued earlier belong to a removed node or an
+    /// unused invitation. Unlike a fingerprint, a date admits renewed certificates without involving the controller.
     package var certifiedSince: Int?
-    /// Absent for a node of a release before 0.5.0.
+    /// How the node is started. Absent for releases before 0.5.0.
     package var launch: NodeLaunch?
 
     public init(

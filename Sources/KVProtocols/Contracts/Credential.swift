@@ -1,5 +1,5 @@
-/// What a certificate of the cluster's CA proves about its holder. The CA also signed the certificates of removed nodes
-/// and of unused invitations, so the holder's `Standing` decides what it may do.
+/// The identity that a certificate from the cluster's CA proves. The CA has also signed the certificates of removed
+/// nodes and unused invitations, so the holder's `Standing` determines its permissions.
 package struct Credential: Hashable, Sendable {
     package let names: [String]
     /// When the certificate became valid, in seconds since 1970; `nil` without TLS.
@@ -7,10 +7,11 @@ package struct Credential: Hashable, Sendable {
 
     package init(names: [String], start: Int?) { (self.names, self.start) = (names, start) }
 
-    /// The one rule for HTTP ports, peer links, the controller and a recovery. O(members).
+    /// Determines the holder's standing. HTTP ports, peer links, the controller and recovery all use this rule.
+    /// O(members).
     /// - Parameters:
-    ///   - members: the nodes in the receiver's cluster map; empty if it has none.
-    ///   - otherwise: what else the receiver knows about a name that is not among them.
+    ///   - members: the nodes in the receiver's cluster map; empty if it has no map.
+    ///   - otherwise: returns the standing of a name that is not in `members`, if the receiver has other information.
     package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
         let own: [NodeInfo] = members.filter { names.contains($0.name) }
         guard own.allSatisfy({ start ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
@@ -18,9 +19,9 @@ package struct Credential: Hashable, Sendable {
     }
 }
 
-/// The relation of a certificate's holder to the cluster, from the least trusted to the most.
+/// The relationship of a certificate's holder to the cluster, ordered from least to most trusted.
 package enum Standing: Comparable, Sendable {
-    /// The certificate is older than the one with which the current node of its name joined.
+    /// The certificate is older than the one with which the current node of that name joined.
     case superseded
     /// A removed node, or a withdrawn or expired invitation. Only the controller remembers these.
     case barred
@@ -31,11 +32,12 @@ package enum Standing: Comparable, Sendable {
     case member
 
     package enum Action: Sendable {
-        /// Send heartbeats and ask to join. The receiver's map can be old, so a member must not need more to return.
+        /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning member must need no
+        /// higher permission than this.
         case apply
-        /// Be believed about the state of the cluster, and about the controller's address.
+        /// Be trusted when reporting the cluster's state and the controller's address.
         case testify
-        /// Read keys, have peer links, change tokens, and name the client of a forwarded request.
+        /// Read keys, open peer links, change tokens, and specify the original client of a forwarded request.
         case participate
     }
 
@@ -49,6 +51,6 @@ package enum Standing: Comparable, Sendable {
 }
 
 extension Heartbeat {
-    /// The HTTP endpoint has checked that the sender's certificate has this name.
+    /// The sender's credential. The HTTP endpoint has verified that the sender's certificate contains `name`.
     package var credential: Credential { Credential(names: [name], start: certificateStart) }
 }

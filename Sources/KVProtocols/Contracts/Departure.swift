@@ -1,4 +1,4 @@
-/// The controller's reply to a node that has asked, in a heartbeat, to leave the cluster.
+/// The controller's reply to a heartbeat in which a node requests to leave the cluster.
 package struct Departure: Hashable, Sendable, Codable {
     package enum State: String, Hashable, Sendable, Codable {
         /// The cluster needs the node, and nothing was changed.

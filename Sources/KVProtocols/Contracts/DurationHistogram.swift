@@ -7,7 +7,7 @@ package struct DurationHistogram: Hashable, Sendable {
             [10, 15, 20, 30, 50, 70].map { (factor: UInt64) in factor * unit }
         } + [10_000_000_000]
 
-    /// The inclusive upper bound of each bucket but the last, in ascending order.
+    /// The inclusive upper bound of each bucket except the last, in ascending order.
     package let bounds: [UInt64]
     /// One count for each bound, and a last one for longer durations. Not cumulative.
     package private(set) var buckets: [UInt64]
@@ -41,8 +41,8 @@ package struct DurationHistogram: Hashable, Sendable {
         return rest
     }
 
-    /// Estimates the duration that this fraction (above 0, up to 1) of operations did not exceed. Like Prometheus'
-    /// `histogram_quantile`, it interpolates within a bucket and never exceeds the last bound. `nil` if empty.
+    /// Estimates a quantile, where `fraction` is above 0 and at most 1. Like Prometheus' `histogram_quantile`, it
+    /// interpolates within a bucket and never exceeds the last bound. `nil` if the histogram is empty.
     package func quantile(_ fraction: Double) -> UInt64? {
         let rank = fraction * Double(count)
         var seen = 0.0

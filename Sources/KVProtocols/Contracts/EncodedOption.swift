@@ -1,4 +1,4 @@
-/// Encodes an option's value as a configuration file has it: as a plain string, number or Boolean.
+/// Encodes an option's value as in a configuration file: as a plain string, number or Boolean.
 package struct EncodedOption: Encodable {
     private let value: OptionValue
 

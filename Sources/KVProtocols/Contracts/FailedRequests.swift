@@ -1,6 +1,7 @@
-/// A series of valid requests that have failed at one node for one cause. Times are in milliseconds.
+/// A series of valid requests that have failed on one node for the same cause. Times are in milliseconds.
 package struct FailedRequests: Hashable, Sendable, Codable {
-    /// What the requests were waiting for. Not an enum, so that a cause from a later release still decodes.
+    /// The component for which the requests were waiting. Not an enum, so that a cause from a later release still
+    /// decodes.
     package struct Cause: RawRepresentable, Hashable, Sendable, Codable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -9,26 +10,26 @@ package struct FailedRequests: Hashable, Sendable, Codable {
         package static let storage = Cause(rawValue: "storage")
         /// The vote of `node`, which is late because of its disk or the link to it.
         package static let replica = Cause(rawValue: "replica")
-        /// The response of `node`, to which they were forwarded.
+        /// The response of `node`, to which the requests were forwarded.
         package static let link = Cause(rawValue: "link")
         /// A leader with a quorum, in partitions of which `node` is a replica.
         package static let leader = Cause(rawValue: "leader")
         /// The Redis database that `node` leads. It runs one command at a time, so this is contention unless the
         /// leader reports `slowCommit`.
         package static let application = Cause(rawValue: "application")
-        /// Not a failure by itself: the commits of a Redis database are waiting for `node`.
+        /// The commits of a Redis database are waiting for `node`. This alone is not a failure.
         package static let slowCommit = Cause(rawValue: "slow_commit")
     }
 
-    /// A longer time between a failure and the start of the next failed request ends a series.
+    /// The maximum gap within a series, measured from one failure to the start of the next failed request.
     package static let longestPause: UInt64 = 5_000
-    /// The limit in one heartbeat.
+    /// The maximum number of series in one heartbeat.
     package static let maximumSeries: Int = 128
 
     package var isWrite: Bool
     package var cause: Cause
     package var node: NodeID
-    /// Those with a recent failure. A series without any is over, but another node's series may continue it.
+    /// The partitions with a recent failure. If empty, the series has ended, but another node's series may continue it.
     package var partitions: [PartitionID]
     /// The time since the first request began.
     package var sinceFirst: UInt64

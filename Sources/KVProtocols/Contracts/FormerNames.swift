@@ -1,4 +1,4 @@
-// Names of earlier releases, for programs that were written with them.
+// Deprecated names from earlier releases, kept for source compatibility.
 
 @available(*, deprecated, renamed: "Membership")
 public typealias Configuration = Membership

@@ -1,7 +1,7 @@
-/// The free space of a file system, by one rule for the backends, the node and the tools.
+/// Computes the free space of a file system in the same way for the backends, the node and the tools.
 package enum FreeBytes {
-    /// Stands for a file system without a size, such as ramfs or an unlimited tmpfs. Only a failed write shows that
-    /// it is full.
+    /// The value for a file system without a fixed size, such as ramfs or an unlimited tmpfs. Only a failed write
+    /// reveals that it is full.
     package static let unlimited: UInt64 = 1 << 50
 
     /// The arguments are `f_blocks`, `f_bavail` and `f_frsize` of `statvfs`.

@@ -2,14 +2,14 @@
 /// `POST /internal/heartbeat`.
 public struct Heartbeat: Hashable, Sendable, Codable {
     public var name: String
-    /// 0 until the controller has given one.
+    /// The node's ID; 0 until the controller has assigned one.
     public var node: NodeID
-    /// 0 until the node belongs to a cluster.
+    /// The cluster ID; 0 until the node belongs to a cluster.
     public var cluster: UInt64
     public var incarnation: UInt64
     public var boot: UInt64
-    /// The highest journal position known to be durable; only grows. One that is lower than the controller has seen
-    /// from this node shows a data folder that was rolled back, even within one boot.
+    /// The highest journal position that is known to be durable. It only increases, so a value lower than the
+    /// controller has seen from this node reveals a rolled-back data directory, even within one boot.
     public var durable: UInt64
     public var address: String
     public var peerAddress: String
@@ -22,55 +22,58 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The partitions that this node leads.
     public var leading: [Leading]
     public var version: String
-    /// The node's share of replicas compared with other nodes; absent: 100.
+    /// The node's share of replicas relative to other nodes. Defaults to 100 if absent.
     public var weight: Int?
 
-    // Members since level 6 are optional: programs of level 5 send none of them.
+    // Fields added in level 6 or later are optional, because level 5 binaries do not send them.
 
-    /// The highest level that the program knows; absent: 5.
+    /// The highest cluster level that the node's binary supports. Defaults to 5 if absent.
     public var level: Int?
     /// The node's wall clock when it sent this, in milliseconds since 1970.
     public var wallMilliseconds: UInt64?
-    /// CRC-32C of the map that the node has: two controllers may publish different ones of one epoch.
+    /// The CRC-32C of the node's map, because two controllers may publish different maps with the same epoch.
     public var mapChecksum: UInt32?
-    /// The policy in the node's own file, which has no effect; people are notified if it differs.
+    /// The policy in the node's configuration file. It has no effect, but operators are notified if it differs from the
+    /// cluster's policy.
     public var policy: ReplicationPolicy?
-    /// The cluster's name in the node's own file. A different name is reported to people, as the node may be meant for
-    /// another cluster.
+    /// The cluster name in the node's configuration file. A mismatch is reported to operators, because the node may be
+    /// meant for another cluster.
     public var clusterName: String?
-    /// Members of the cluster that this node can't reach at their peer address.
+    /// The cluster members that this node cannot reach at their peer addresses.
     public var unreachable: [NodeID]?
     /// The members whose link to this node keeps breaking.
     package var unstable: [NodeID]?
-    /// The unreachable members whose names can't be resolved.
+    /// The unreachable members whose host names cannot be resolved.
     public var unnamed: [NodeID]?
-    /// Whether the node was told to stop and is handing over its leadership.
+    /// Whether the node is shutting down and transferring its leadership.
     public var isStopping: Bool?
     /// Set while the node rejects new values, because its disk is full or read-only.
     package var isFull: Bool?
-    /// Folders with data that the node held before it began anew, and that have not been removed yet.
+    /// The directories to which the node moved its old data when it restarted empty, and which have not been deleted
+    /// yet.
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
     /// When the first CA in the node's `ca.crt` expires, in seconds since 1970.
     package var authorityEnd: UInt64?
-    /// How long before `authorityEnd` operators are warned. Every client needs the new CA, which takes time.
+    /// How long before `authorityEnd` operators are warned. Distributing a new CA to every client takes time.
     package static let authorityWarningSeconds = 90 * 86_400
-    /// The node's actions that the controller has not confirmed yet.
+    /// The node's audit records that the controller has not acknowledged yet.
     package var audit: [AuditRecord]?
     /// Present if the node joined with `kv node --join`.
     package var ticket: JoinTicket?
     /// See `NodeInfo.certifiedSince`. It is not sent: the receiver takes it from the connection.
     package var certificateStart: Int?
-    /// Present in a secured cluster.
+    /// The state of the node's token ledger. Present in a secured cluster.
     package var tokens: TokenReport?
-    /// The settings behind `settingsChecksum`, every few seconds. A controller on a joined node has no other source.
+    /// The settings that `settingsChecksum` identifies, sent every few seconds. A controller that runs on a joined node
+    /// has no other source for them.
     package var settings: String?
-    /// How many changed keys are only in the journal yet: `keys` and `bytesOnDisk` do not count them.
+    /// The number of changed keys that are still only in the journal. `keys` and `bytesOnDisk` do not include them.
     public var unflushed: UInt64?
-    /// Every few seconds.
+    /// Request statistics, sent every few seconds.
     public var traffic: Traffic?
-    /// The node's holdings, in reply to a `fence`.
+    /// The node's map and replicas, sent in response to `HeartbeatReply.fence`.
     public var holdings: Holdings?
     /// See `NodeInfo.controlAddress`.
     package var controlAddress: String?
@@ -78,7 +81,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var system: Leading?
     /// The fence of a recovery whose map the node has not received yet.
     package var pendingFence: UInt64?
-    /// Set from a restart until a controller has welcomed this process, or a peer has reached it at the node's address.
+    /// Set after a restart, until a controller has accepted this process or a peer has reached it at the node's
+    /// address.
     package var isUnconfirmed: Bool?
     /// Set once a controller has rejected this process as a copy of a running node.
     package var isCopy: Bool?
@@ -86,23 +90,24 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var hearsCluster: Bool?
     /// The IDs in `ClusterMap.dropped`.
     package var dropped: [NodeID]?
-    /// Set while the node and its peers can commit writes to a partition, or could when they were left behind.
+    /// Set while the node and its peers can commit writes to a partition, or if they could when a recovery dropped
+    /// them.
     package var isServing: Bool?
     /// The last boot in which one of the node's partitions had a leader.
     package var servedBoot: UInt64?
     package var leftBehind: LeftBehind?
-    /// The names of nodes that claim to have dropped this one, but are not believed.
+    /// The names of nodes that claim to have dropped this node, but are not trusted.
     package var dropClaimants: [String]?
     package var launch: NodeLaunch?
     /// Present until the node passes its rollout probe.
     package var rollout: Rollout?
-    /// Whether the node asks to be drained, and to be removed when it stops.
+    /// Whether the node requests to be drained, and to be removed when it stops.
     package var isLeaving: Bool?
     /// Identifies the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
-    /// `health.reasons` repeats the messages, for controllers that predate this field.
+    /// The node's partial failures. `health.reasons` repeats their messages, for controllers that predate this field.
     package var conditions: [NodeCondition]?
-    /// Problems that do not degrade the node. Each continues a sentence that begins with its name.
+    /// Problems that do not degrade the node. Each note completes a sentence that begins with the node's name.
     package var notes: [String]?
     /// Absent until the node detects corruption.
     package var corruption: CorruptionReport?
@@ -114,22 +119,22 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var backendName: String?
     /// See `BackendStatistics.bytesReusable`.
     package var bytesReusable: UInt64?
-    /// The space that the journal and the reserves take, besides `bytesOnDisk`.
+    /// The space that the journal and the reserves use, in addition to `bytesOnDisk`.
     package var bytesReserved: UInt64?
-    /// How much moves may still add to the node's disk. Absent if that has no known size.
+    /// The disk space that is still available for incoming replicas. Absent if the disk's size is unknown.
     package var bytesForMoves: UInt64?
-    /// Covers about the last minute, and changes every few seconds.
+    /// Storage latencies over about the last minute, updated every few seconds.
     package var latency: LatencyReport?
-    /// Absent unless requests have failed in the last seconds.
+    /// Absent unless requests have failed in the last few seconds.
     package var failures: [FailedRequests]?
-    /// The partitions in which this node follows one of `HeartbeatReply.silent`.
+    /// The partitions in which this node follows a leader that is listed in `HeartbeatReply.silent`.
     package var following: [PartitionID]?
 
     public struct Health: Hashable, Sendable, Codable {
-        /// `false` when the node's storage failed: it is then treated as failed.
+        /// `false` if the node's storage has failed. The node is then treated as failed.
         public var ok: Bool
-        /// Why the node is not, or what limits it, such as a full disk, in sentences for people. A limited node is
-        /// degraded: it keeps its replicas and gets no more.
+        /// Human-readable sentences that explain why the node has failed or is limited, for example by a full disk. A
+        /// limited node is degraded: it keeps its replicas but receives no new ones.
         public var reasons: [String]
 
         public init(ok: Bool, reasons: [String] = []) {
@@ -141,14 +146,15 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public struct Leading: Hashable, Sendable, Codable {
         public var partition: PartitionID
         public var ballot: Ballot
-        /// The epoch of the membership under which it leads.
+        /// The epoch of the membership in which the node is the leader.
         public var epoch: UInt64
-        /// Whether the leader knows every key and, in the middle of a move, the new members hold everything.
+        /// Whether the leader knows the chosen record of every key and, during a move, the new members have all
+        /// records.
         public var synced: Bool
-        /// Members that currently lag behind, as far as known; empty when all replicas are equal.
+        /// The members that are known to be lagging; empty if all replicas are equal.
         public var lagging: [NodeID]
-        /// Present while keys are compared and copied: in the middle of a move, for a member that lags, or for a new
-        /// leader.
+        /// Present while the leader compares and copies keys: during a move, while it repairs a lagging member, or
+        /// after an election.
         public var progress: Progress?
 
         public init(
@@ -164,13 +170,13 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         }
     }
 
-    /// The progress of the walk through a partition's keys.
+    /// The leader's progress in comparing and copying a partition's keys.
     public struct Progress: Hashable, Sendable, Codable {
         /// The number of keys already examined.
         public var keys: UInt64
-        /// The number of remaining keys, estimated from the average of the leader's partitions.
+        /// The number of remaining keys, estimated from the average number of keys in the leader's partitions.
         public var keysLeft: UInt64
-        /// The size of those keys, estimated from the average of the leader's records on disk.
+        /// The size of the examined keys, estimated from the average on-disk size of the leader's records.
         public var bytes: UInt64
         public var bytesLeft: UInt64
 
@@ -254,16 +260,16 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     }
 }
 
-/// The controller's answer to a heartbeat.
+/// The controller's response to a heartbeat.
 public struct HeartbeatReply: Hashable, Sendable, Codable {
     public enum Verdict: String, Hashable, Sendable, Codable {
         /// The node may continue, and adopts `map` if there is one.
         case welcome
-        /// The node must take `node` and `cluster` as its new identity, drop every replica of the old one, and send
-        /// another heartbeat.
+        /// The node must adopt `node` and `cluster` as its new identity, drop all replicas of its old identity, and
+        /// send another heartbeat.
         case newIdentity = "new_identity"
-        /// The data folder does not belong to the cluster; `reason` says why. The node serves nothing until a person
-        /// acts.
+        /// The data directory does not belong to the cluster, as `reason` explains. The node serves no requests until
+        /// an operator intervenes.
         case refused
     }
 
@@ -271,38 +277,40 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var reason: String
     public var cluster: UInt64
     public var node: NodeID
-    /// Present when newer than the epoch in the heartbeat.
+    /// The cluster map, if it is newer than the epoch in the heartbeat.
     public var map: ClusterMap?
-    /// The milliseconds until the next heartbeat, when it is wanted sooner than usual because a move waits for its
-    /// content.
+    /// The delay until the next heartbeat, in milliseconds. Present if the controller needs that heartbeat sooner than
+    /// usual, because a move is waiting for it.
     public var nextMilliseconds: Int?
 
-    // Members since level 6 are optional.
+    // Fields added in level 6 or later are optional.
 
-    /// A random number of each controller process, which distinguishes two that answer alternately.
+    /// A random ID of the controller process, with which a node detects two controllers that respond alternately.
     public var controller: UInt64?
-    /// The epoch of the controller's own map, whether or not it is in this answer.
+    /// The epoch of the controller's own map, whether or not this reply includes the map.
     public var mapEpoch: UInt64?
-    /// Set while a cluster is being recovered: the node must accept nothing of an epoch below this one from now on, and
-    /// confirm at once that this is durable, with what it holds. 0 only asks what it holds.
+    /// Set during a recovery. From now on, the node must accept nothing from an epoch below this fence. It must make
+    /// the fence durable, and confirm that immediately by sending its `Holdings`. A fence of 0 only requests the
+    /// holdings.
     public var fence: UInt64?
-    /// The cluster's tokens, if the node's differ.
+    /// The cluster's tokens, if the node's ledger differs.
     package var tokens: TokenLedger?
     /// Whether the heartbeat's audit records are in the event log.
     package var audited: Bool?
     /// The term of an embedded controller; `.zero` while it creates or recovers a cluster.
     package var ballot: Ballot?
-    /// The sender has not judged the node: only `map` and `nextMilliseconds` apply.
+    /// Set if the sender only relays a map and gives no verdict on the node. Only `map` and `nextMilliseconds` apply.
     package var isRelay: Bool?
-    /// The receiver may be a copy of a running node. It must have no peer links until its next heartbeat has ended.
+    /// The receiver may be a copy of a running node. It must keep its peer links closed until its next heartbeat has
+    /// completed or failed.
     package var suspendsLinks: Bool?
-    /// The receiver is a copy of a running node. The rejection lasts as long as its process.
+    /// The receiver is a copy of a running node. The rejection lasts until its process exits.
     package var isCopy: Bool?
-    /// A recovery has dropped the receiver, which has continued to serve. It must not vote again.
+    /// A recovery has dropped the receiver, but it has continued to serve. It must not vote again.
     package var isDropped: Bool?
-    /// The rejection lasts only until the controller has heard enough other nodes to decide.
+    /// The rejection lasts only until the controller has received heartbeats from enough other nodes to decide.
     package var isProvisional: Bool?
-    /// Live members that resolve this node's name but can't reach its peer address.
+    /// The live members that can resolve this node's host name, but cannot reach its peer address.
     public var missedBy: [NodeID]?
     /// The members whose heartbeats are missing. They may still lead partitions, which only their peers can report.
     package var silent: [NodeID]?

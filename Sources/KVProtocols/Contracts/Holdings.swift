@@ -1,12 +1,12 @@
-/// What a node holds, as it reports it to a controller that recovers a cluster.
+/// The map and replicas that a node has, as it reports them to a controller that is recovering the cluster.
 public struct Holdings: Hashable, Sendable, Codable {
     public struct Partition: Hashable, Sendable, Codable {
         public var partition: PartitionID
-        /// The newest membership that the node follows.
+        /// The newest membership that the node has adopted.
         public var membership: Membership
         /// The counter of the highest ballot that the node promised.
         public var ballot: UInt64
-        /// Whether the node stores anything of the partition, including tombstones.
+        /// Whether the node stores any records of the partition, including tombstones.
         public var hasRecords: Bool
         /// `true` when the replica is corrupt and may lack acknowledged writes; otherwise absent.
         package var isQuarantined: Bool?
@@ -24,11 +24,11 @@ public struct Holdings: Hashable, Sendable, Codable {
         }
     }
 
-    /// The fence, which was durable before this report: the node accepts nothing of a lower epoch.
+    /// The fence, which the node made durable before sending this report. It accepts nothing from a lower epoch.
     public var fence: UInt64
     /// The node's newest map.
     public var map: ClusterMap?
-    /// The partitions of which the node knows or holds anything, in order of number.
+    /// The partitions for which the node has any state or records, sorted by number.
     public var partitions: [Partition]
 
     public init(fence: UInt64, map: ClusterMap?, partitions: [Partition]) {
@@ -37,15 +37,15 @@ public struct Holdings: Hashable, Sendable, Codable {
         self.partitions = partitions
     }
 
-    /// The highest epoch or ballot counter in it.
+    /// The highest epoch or ballot counter in this report.
     public var highest: UInt64 {
         partitions.reduce(max(fence, map?.epoch ?? 0)) { max($0, $1.membership.epoch, $1.ballot) }
     }
 }
 
 extension ClusterMap {
-    /// CRC-32C of the memberships and the nodes' identities. Maps of one epoch that differ in it were made by two
-    /// controllers. O(partitions).
+    /// The CRC-32C of the memberships and the node identities. If two maps have the same epoch but different checksums,
+    /// two controllers published them. O(partitions).
     public var checksum: UInt32 {
         var checksum = CRC32C()
         func take(_ set: [NodeID]?) {

@@ -1,5 +1,5 @@
-/// A member of the cluster, numbered by the controller. Numbers are never reused: a node whose data folder was emptied,
-/// swapped or rolled back gets a new one, so that none of its earlier promises can count as a vote.
+/// The ID of a cluster member, which the controller assigns. IDs are never reused. A node whose data directory was
+/// wiped, swapped or rolled back gets a new ID, so that none of its earlier promises can count as a vote.
 public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     public let rawValue: UInt32
 
@@ -13,7 +13,7 @@ public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, Codable,
     public var description: String { String(rawValue) }
 }
 
-/// One of the P equal ranges of slots.
+/// Identifies a partition, which is one of the equal ranges into which the slots are divided.
 public struct PartitionID: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     public let rawValue: UInt16
 
@@ -29,16 +29,17 @@ public struct PartitionID: RawRepresentable, Hashable, Comparable, Sendable, Cod
 
 /// The identity of a node, which it stores with its data and sends to the controller and to every peer.
 public struct NodeIdentity: Hashable, Sendable, Codable {
-    /// Drawn by the controller when the cluster is created.
+    /// The cluster ID, which the controller chooses at random when the cluster is created.
     public var cluster: UInt64
-    /// Given by the controller at the node's first heartbeat.
+    /// Assigned by the controller at the node's first heartbeat.
     public var node: NodeID
     /// The name in the configuration file.
     public var name: String
-    /// A random number from the creation of the data folder, which distinguishes two folders of one name.
+    /// A random number that is chosen when the data directory is created. It distinguishes two directories with the
+    /// same node name.
     public var incarnation: UInt64
-    /// The number of times that a process has opened this folder; it only grows. A lower one than known shows a folder
-    /// that was rolled back.
+    /// The number of times that a process has opened this data directory. It only increases, so a value below the last
+    /// known one reveals a rolled-back directory.
     public var boot: UInt64
 
     public init(cluster: UInt64, node: NodeID, name: String, incarnation: UInt64, boot: UInt64) {

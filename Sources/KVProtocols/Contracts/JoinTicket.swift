@@ -13,7 +13,8 @@ extension ClusterLevel {
 }
 
 extension ClusterMap {
-    /// Up to eight control addresses, those of the system partition first. Empty with a separate controller.
+    /// Up to eight control addresses, starting with the members of the system partition. Empty with a separate
+    /// controller.
     package var controllerAddresses: [String] {
         guard let system else { return [] }
         let ordered = nodes.filter { system.contains($0.id) } + nodes.filter { !system.contains($0.id) }

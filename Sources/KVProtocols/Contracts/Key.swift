@@ -1,18 +1,19 @@
-/// The name of a value: 1 to 480 bytes of UTF-8, ordered by its bytes.
+/// A key in the store: 1 to 480 bytes of UTF-8, ordered bytewise.
 ///
-/// Bytes, not `String`: Swift compares strings by canonical equivalence, the store compares them byte by byte.
-/// Copying is O(1) (copy on write); creating and comparing are O(length).
+/// It holds bytes instead of a `String`, because Swift compares strings by canonical equivalence and the store compares
+/// them byte by byte. Copying is O(1) (copy-on-write); creating and comparing are O(length).
 public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The longest key in bytes. LMDB's own limit is 511, which also has to hold every backend's prefix.
+    /// The maximum key length in bytes. LMDB's limit is 511 bytes, which must also fit any prefix that a backend adds.
     public static let maximumLength = 480
 
     public let bytes: [UInt8]
-    /// A hash of the bytes, computed once because a key passes through many tables. A client can construct two keys
-    /// with the same code, so it must not stand for the key. It cannot construct enough of them to slow a table down.
+    /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with
+    /// the same hash, so it must not be used in place of the key. A client cannot construct enough collisions to slow
+    /// down a table.
     package let code: UInt64
 
-    /// Checks length, UTF-8 and the absence of NUL.
-    /// - Throws: `KeyError` that says which rule the bytes break.
+    /// Creates a key after checking that the bytes have a valid length, are UTF-8 and contain no NUL.
+    /// - Throws: a `KeyError` that identifies the violated rule.
     public init(validating bytes: [UInt8]) throws(KeyError) {
         guard !bytes.isEmpty else { throw .empty }
         guard bytes.count <= Key.maximumLength else { throw .tooLong(bytes.count) }
@@ -21,12 +22,12 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
         self.init(unchecked: bytes)
     }
 
-    /// - Throws: `KeyError` that says which rule the text breaks.
+    /// - Throws: a `KeyError` that identifies the violated rule.
     public init(_ text: String) throws(KeyError) {
         try self.init(validating: Array(text.utf8))
     }
 
-    /// Takes bytes that this process generated or has already checked, without another check.
+    /// Creates a key without validation, from bytes that this process generated or has already validated.
     public init(unchecked bytes: [UInt8]) {
         self.bytes = bytes
         var hash = SipHash(key0: 0, key1: 0)
@@ -36,7 +37,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public func hash(into hasher: inout Hasher) { hasher.combine(code) }
 
-    /// What `Dictionary` and `Set` call. The default would hash the code a second time.
+    /// `Dictionary` and `Set` call this. The default implementation would hash `code` a second time.
     public func _rawHashValue(seed: Int) -> Int { tableHash(of: code, seed: seed) }
 
     public static func == (left: Key, right: Key) -> Bool { left.code == right.code && left.bytes == right.bytes }
@@ -71,7 +72,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var description: String { String(decoding: bytes, as: UTF8.self) }
 }
 
-/// The rule that a key breaks. `description` tells a caller what to change.
+/// The reason that a key is invalid. `description` explains how to fix it.
 public enum KeyError: Error, Hashable, Sendable, CustomStringConvertible {
     case empty
     case tooLong(Int)
@@ -89,7 +90,7 @@ public enum KeyError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// A cheap hash of a number for one table. The seed is that table's own, so a client cannot aim at one of its buckets.
+/// A cheap hash of a number for a hash table. Each table has its own seed, so a client cannot target one bucket.
 @inlinable package func tableHash(of number: UInt64, seed: Int) -> Int {
     let product = (number ^ UInt64(truncatingIfNeeded: seed) &* 0xD6E8_FEB8_6659_FD93)
         .multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)

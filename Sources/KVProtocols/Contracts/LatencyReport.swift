@@ -21,7 +21,7 @@ package struct LatencyReport: Hashable, Sendable, Codable {
     package var commit: Summary?
     package var read: Summary?
     package var journalSync: Summary?
-    /// The operations in all commits together.
+    /// The total number of operations in all commits.
     package var committedOperations: UInt64 = 0
 
     package init(milliseconds: UInt64) { self.milliseconds = milliseconds }

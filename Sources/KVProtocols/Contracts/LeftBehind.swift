@@ -16,8 +16,9 @@ package struct LeftBehind: Hashable, Sendable, Codable {
         self.wasServing = wasServing
     }
 
-    /// The evidence ends with the node's ID, with the witness's membership, or with a recovery that the node has taken
-    /// part in. It is never deleted, so that no crash can leave it half cleared.
+    /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer a
+    /// member, or when the node has taken part in a recovery. It is never deleted, so a crash cannot leave it partly
+    /// cleared.
     package func holds(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
         guard let map, node == self.node else { return false }
         let hasRecovered = fence > mapEpoch && map.epoch >= fence
@@ -32,12 +33,12 @@ package struct LeftBehind: Hashable, Sendable, Codable {
 }
 
 extension ClusterMap {
-    /// The limit of `dropped`. Beyond it, the oldest entries are forgotten.
+    /// The maximum length of `dropped`. Beyond it, the oldest entries are discarded.
     package static let maximumDropped = 64
 
     package func dropped(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }
 
-    /// Ends the contact with a dropped node.
+    /// Removes a node from `dropped`, so that the cluster stops contacting it.
     package mutating func forgetDropped(_ name: String) {
         dropped?.removeAll { $0.name == name }
         if dropped?.isEmpty == true { dropped = nil }
@@ -48,21 +49,22 @@ extension ClusterMap {
         heartbeat.cluster == cluster && dropped?.contains { $0.id == heartbeat.node } == true
     }
 
-    /// Whether the sender is not a member, and has been through a recovery that dropped one.
+    /// Whether the sender is not in this map, and has taken part in a recovery that dropped a node of this map.
     package func isDropped(by heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster == cluster && node(heartbeat.node) == nil
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
-    /// Whether the sender belongs to another continuation of this cluster, which may have accepted writes.
+    /// Whether the sender belongs to a diverged branch of this cluster, which may have accepted writes.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
         guard hasDropped(heartbeat) else { return isDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0
         return heartbeat.isServing == true || heartbeat.servedBoot ?? 0 > lastKnownBoot || isDropped(by: heartbeat)
     }
 
-    /// Whether the sender's word that it has dropped a node of this map counts. A process at another address may run on
-    /// a copy of a member's directory, as in a restore drill.
+    /// Whether to trust the sender's claim that it has dropped a node of this map. The sender must be a member at its
+    /// known address, because a process at another address may be running on a copy of a member's directory, as in a
+    /// restore drill.
     package func isWitness(_ heartbeat: Heartbeat) -> Bool {
         guard let member = node(heartbeat.node), heartbeat.cluster == cluster else { return false }
         return member.name == heartbeat.name && member.peerAddress == heartbeat.peerAddress

@@ -1,19 +1,21 @@
-/// The members that hold one partition, and the epochs since when. Published by the controller, made durable by every
-/// member before it answers under it, replaced only by one with a higher epoch.
+/// The nodes that replicate one partition, and the epochs at which they joined.
+///
+/// The controller publishes it. Each member makes it durable before responding to any message of its epoch, and
+/// replaces it only with a membership that has a higher epoch.
 public struct Membership: Hashable, Sendable, Codable {
-    /// Grows by one with each change of this partition. 0 is the membership of a node that knows none.
+    /// Increases by one with each change to this partition's membership. 0 means that the node knows no membership.
     public var epoch: UInt64
-    /// In order of preference: the first is the preferred leader.
+    /// The members in order of preference. The first is the preferred leader.
     public var members: [NodeID]
-    /// The previous members while a move is in progress: every quorum then needs both sets.
+    /// The previous members while a move is in progress. Every quorum must then be reached in both sets.
     public var previous: [NodeID]?
-    /// For each node of `members` and `previous`, in ascending order of node: the epoch at which it joined. A node
-    /// whose join epoch is newer than the membership it knew wipes the partition first.
+    /// The epoch at which each node of `members` and `previous` joined, sorted by node ID. If a node's join epoch is
+    /// newer than the last membership that it knew, it first wipes its replica of the partition.
     public var joined: [Joined]
-    /// The quorum sizes for `members`. `nil` below level 6: the cluster's policy applies.
+    /// The quorum sizes for `members`. `nil` below level 6, where the cluster's policy applies.
     public var quorum: Quorum?
-    /// The quorum sizes for `previous`. A change of sizes is a move, too, in which the old ones apply to the previous
-    /// set.
+    /// The quorum sizes for `previous`. Changing the sizes is also a move, during which the old sizes apply to the
+    /// previous set.
     public var previousQuorum: Quorum?
 
     public struct Joined: Hashable, Sendable, Codable {
@@ -59,10 +61,10 @@ public struct Membership: Hashable, Sendable, Codable {
         previous.map { members.count < $0.count && members.allSatisfy($0.contains) } ?? false
     }
 
-    /// Whether the membership carries quorum sizes, which programs of level 5 don't know.
+    /// Whether the membership has its own quorum sizes, which level 5 binaries do not support.
     public var isSized: Bool { quorum != nil || previousQuorum != nil }
 
-    /// Every node of both sets once, members first, in order.
+    /// All nodes of both sets without duplicates: `members` in order, followed by the remaining previous members.
     public var everyone: [NodeID] {
         guard let previous else { return members }
         return members + previous.filter { !members.contains($0) }
@@ -76,7 +78,7 @@ public struct Membership: Hashable, Sendable, Codable {
         joined.first { $0.node == node }?.epoch
     }
 
-    /// Whether `have` reaches the quorum `size(set size)` in every member set in force.
+    /// Whether `have` is a quorum of every active member set. `size` maps a set's size to its quorum size.
     public func isQuorum(_ have: some Sequence<NodeID>, size: (Int) -> Int) -> Bool {
         func reaches(_ set: [NodeID]) -> Bool {
             var count = 0
@@ -86,25 +88,25 @@ public struct Membership: Hashable, Sendable, Codable {
         return reaches(members) && (previous.map(reaches) ?? true)
     }
 
-    /// Whether `have` is enough to elect a leader and to choose its writes, in every member set in force.
+    /// Whether `have` is enough to elect a leader and to commit its writes, in every active member set.
     /// - Parameters:
     ///   - have: the available nodes.
-    ///   - policy: applies where the membership has no sizes of its own.
+    ///   - policy: applies if the membership has no quorum sizes of its own.
     public func canWork(with have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $0.both(of: $1) }
     }
 
-    /// Whether `have` is a read quorum of every member set in force.
+    /// Whether `have` is a read quorum of every active member set.
     public func isReadQuorum(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $0.read(of: $1) }
     }
 
-    /// Whether `have` is a write quorum of every member set in force.
+    /// Whether `have` is a write quorum of every active member set.
     public func isWriteQuorum(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $0.write(of: $1) }
     }
 
-    /// Whether `have` includes a node of every write quorum, in every member set in force.
+    /// Whether `have` intersects every write quorum of every active member set.
     package func meetsEveryWrite(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $1 - $0.write(of: $1) + 1 }
     }
@@ -121,14 +123,14 @@ public struct Membership: Hashable, Sendable, Codable {
 }
 
 extension Membership {
-    /// The membership that starts a move to `target`, or redirects a move in progress; `nil` when there is nothing to
-    /// change. During a move only the new set may change; the previous set stays.
+    /// Returns the membership that starts a move to `target` or redirects a move in progress, or `nil` if nothing
+    /// changes. During a move, only the new set may change; the previous set is fixed.
     ///
-    /// Returning to the members before a move also restores their quorum sizes: they alone were in force throughout. A
-    /// recovery can't be reversed: a chosen record may exist in only one copy until the move has ended.
+    /// Reverting to the previous members also restores their quorum sizes, because only that set was active throughout.
+    /// A recovery cannot be reverted, because a chosen record may exist on only one replica until the move completes.
     /// - Parameters:
-    ///   - target: the nodes that are to hold the partition.
-    ///   - wanted: the target's quorum sizes; `nil`: those of the new set.
+    ///   - target: the nodes that should replicate the partition.
+    ///   - wanted: the quorum sizes for `target`; `nil` keeps those of `members`.
     public func moving(to target: [NodeID], quorum wanted: Quorum? = nil) -> Membership? {
         let next = epoch + 1
         func joinedEpochs(_ nodes: [NodeID]) -> [Joined] {
@@ -152,9 +154,10 @@ extension Membership {
     /// The members that the current move adds.
     package var newcomers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
 
-    /// The membership that follows when these newcomers run out of space; `nil` if the move cannot do without them.
+    /// The next membership after the newcomers in `full` have run out of disk space; `nil` if the move cannot do
+    /// without them.
     ///
-    /// An ordinary move is reverted. A recovery cannot be, so it continues with the other members.
+    /// An ordinary move is reverted. A recovery cannot be reverted, so it continues with the remaining members.
     package func withoutNewcomers(_ full: Set<NodeID>) -> Membership? {
         guard let previous, let previousQuorum, newcomers.contains(where: full.contains) else { return nil }
         guard previousQuorum == .recovery else { return moving(to: previous) }
@@ -172,7 +175,7 @@ extension Membership {
         return sized
     }
 
-    /// The membership that ends a move whose leader reported the new members synced.
+    /// The membership that completes a move, once its leader has reported that the new members are synced.
     public func finishingMove() -> Membership {
         Membership(
             epoch: epoch + 1, members: members, previous: nil, joined: joined.filter { members.contains($0.node) },

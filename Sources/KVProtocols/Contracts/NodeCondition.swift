@@ -1,19 +1,19 @@
-/// A partial failure of a running node. Programs match on `code`; the wording of `message` may change.
+/// A partial failure of a running node. Clients should match on `code`, because the wording of `message` may change.
 package struct NodeCondition: Hashable, Sendable, Codable {
     /// Not an enum, so that a heartbeat with a code from a later release still decodes.
     package struct Code: RawRepresentable, Hashable, Sendable, Codable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        /// A sync does not return, so the node acknowledges no writes.
+        /// A disk sync is hanging, so the node acknowledges no writes.
         package static let diskStalled = Code(rawValue: "disk_stalled")
-        /// The backend does not return from a batch. Writes remain durable in the journal.
+        /// The backend is hanging in a batch. Writes remain durable in the journal.
         package static let flushStalled = Code(rawValue: "flush_stalled")
         /// The node's core does not respond, typically because a backend read hangs.
         package static let eventLoopBlocked = Code(rawValue: "event_loop_blocked")
         package static let isolated = Code(rawValue: "isolated")
         package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
-        /// The node discards its whole backend as soon as its peers are complete.
+        /// The node will discard its entire backend as soon as its peers have all the data.
         package static let backendCorrupt = Code(rawValue: "backend_corrupt")
         /// A peer remembers journal entries that the node has lost. Only heartbeats carry this code.
         package static let rolledBack = Code(rawValue: "rolled_back")

@@ -1,12 +1,13 @@
-/// How a node is started. The cluster map has it, so that advice can name the commands for a node that is down.
+/// How a node is started. It is in the cluster map so that the advice for a node that is down can include the commands
+/// to run.
 package struct NodeLaunch: Hashable, Sendable, Codable {
     /// The absolute path of the data directory.
     package let directory: String
-    /// The arguments of `kv node`; `nil` for a node inside another program.
+    /// The arguments of `kv node`; `nil` for a node that is embedded in an application.
     package let arguments: [String]?
     /// Whether the node joined with `kv node --join`.
     package let isJoined: Bool
-    /// Whether it would create a cluster if it started with an empty directory.
+    /// Whether the node would create a cluster if it started with an empty directory.
     package let mayCreateCluster: Bool
 
     package init(directory: String, arguments: [String]?, isJoined: Bool, mayCreateCluster: Bool) {

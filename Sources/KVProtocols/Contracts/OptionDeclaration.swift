@@ -23,7 +23,7 @@ public struct OptionDeclaration: Hashable, Sendable {
     /// Whether the value is never printed.
     public private(set) var isSecret: Bool = false
 
-    /// What is printed in place of a secret.
+    /// The text that is printed in place of a secret.
     package static let mask: String = "(secret)"
 
     public init(_ name: String, _ kind: Kind, default defaultValue: OptionValue, summary: String) {
@@ -66,7 +66,8 @@ public struct OptionDeclaration: Hashable, Sendable {
         }
     }
 
-    /// The value with a unit converted, if this is an integer whose name makes it a size or a duration.
+    /// Converts a string with a unit to a number, if this is an integer option whose name marks it as a size or a
+    /// duration. Returns any other value unchanged.
     package func convertingUnit(of value: OptionValue) -> OptionValue {
         guard case .integer = kind, let text = value.string, let amount = Quantity(ofSetting: name)?.amount(text) else {
             return value
@@ -94,7 +95,7 @@ public struct OptionDeclaration: Hashable, Sendable {
 }
 
 extension [OptionDeclaration] {
-    /// The values of the secret ones among `options`.
+    /// The values of the secret options in `options`.
     package func secrets(in options: [String: OptionValue]) -> [String] {
         filter(\.isSecret).compactMap { options[$0.name]?.text }.filter { !$0.isEmpty }
     }

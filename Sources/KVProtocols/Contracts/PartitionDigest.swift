@@ -1,6 +1,6 @@
-/// A summary of the versions that a member holds of a partition: per bucket of keys the sum, modulo 2^64, of a keyed
-/// hash of (key, version). Sums don't depend on the order, so every put and purge can update them. Equal digests mean
-/// equal content, except with a probability of about 2^-64 per bucket.
+/// A summary of the record versions in one replica of a partition. For each bucket of keys, it holds the sum, modulo
+/// 2^64, of a keyed hash of (key, version). Sums are independent of order, so each put and purge can update them
+/// incrementally. Equal digests imply equal content, with a collision probability of about 2^-64 per bucket.
 ///
 /// The hash is SipHash-2-4 (Aumasson and Bernstein, 2012), keyed with a number derived from the cluster's name.
 public struct PartitionDigest: Hashable, Sendable, Codable {
@@ -24,7 +24,8 @@ public struct PartitionDigest: Hashable, Sendable, Codable {
         Int(CRC32C.checksum(key.bytes) >> 26)
     }
 
-    /// Accounts for `key` changing from version `old` to `new`; `nil` is absent. O(key length).
+    /// Updates the digest when `key` changes from version `old` to `new`. `nil` means that the key is absent. O(key
+    /// length).
     public mutating func update(_ key: Key, from old: Version?, to new: Version?, seed: UInt64) {
         let bucket = PartitionDigest.bucket(of: key)
         let start = PartitionDigest.start(key, seed: seed)
@@ -33,7 +34,7 @@ public struct PartitionDigest: Hashable, Sendable, Codable {
         buckets[bucket] &+= added &- removed
     }
 
-    /// The buckets in which two digests differ, as bits of one word.
+    /// A bit mask of the buckets in which the two digests differ.
     public func differing(from other: PartitionDigest) -> UInt64 {
         var bits: UInt64 = 0
         for bucket in 0..<PartitionDigest.bucketCount where buckets[bucket] != other.buckets[bucket] {

@@ -1,9 +1,9 @@
-/// The durable state of a partition on one member, besides its records.
+/// The durable state that a member keeps for a partition, in addition to its records.
 public struct PartitionState: Hashable, Sendable, Codable {
     public var membership: Membership
-    /// No message of a lower ballot is answered.
+    /// The highest ballot that this member has promised. It accepts no message with a lower ballot.
     public var promised: Ballot
-    /// No message of a lower purge epoch is answered, because it may carry purged records.
+    /// The member accepts no message with a lower purge epoch, because such a message may carry purged records.
     public var purgeEpoch: UInt64
 
     public static let empty = PartitionState(membership: .none, promised: .zero, purgeEpoch: 0)

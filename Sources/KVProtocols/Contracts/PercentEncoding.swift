@@ -1,6 +1,6 @@
 extension String {
-    /// The text with every character escaped that has a meaning in a path or a query. This includes dots, because a
-    /// path of dots would be taken for a folder.
+    /// The text with every character escaped that is special in a URL path or query. This includes dots, because a path
+    /// segment such as `..` would be resolved as a directory.
     package var percentEncoded: String {
         var result: [UInt8] = []
         for byte in utf8 {

@@ -1,7 +1,7 @@
 extension Key {
-    /// Starts the keys of `kv status --probe`. The random part keeps it apart from the keys of applications.
+    /// The prefix of the keys of `kv status --probe`. The random part avoids collisions with application keys.
     package static let probePrefix: [UInt8] = Array(".kv-probe-5d1c7be04a96f382/".utf8)
 
-    /// Whether listings, counts, watches and backups leave the key out.
+    /// Whether this is a probe key, which listings, counts, watches and backups omit.
     package var isProbe: Bool { bytes.first == UInt8(ascii: ".") && hasPrefix(Self.probePrefix) }
 }

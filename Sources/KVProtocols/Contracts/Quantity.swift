@@ -11,7 +11,7 @@ package enum Quantity {
         "pib": 1 << 50,
     ]
 
-    /// The quantity that a setting's name states, as in `heartbeat_ms` and `scrub_bytes_per_second`.
+    /// Infers the quantity from a setting's name, such as `heartbeat_ms` or `scrub_bytes_per_second`.
     package init?(ofSetting name: String) {
         let words: [Substring] = name.split(separator: "_")
         if words.last == "ms" {
@@ -31,12 +31,12 @@ package enum Quantity {
         }
     }
 
-    /// Milliseconds or bytes; `nil` unless the text has a unit and gives a whole number of them.
+    /// Parses the text into milliseconds or bytes. Returns `nil` unless it has a unit and the result is a whole number.
     package func amount(_ text: String) -> Int64? {
         guard text.last?.isLetter == true else { return nil }
         switch self {
         case .duration: return Self.microseconds(text).flatMap { Int64(exactly: $0.rounded() / 1e3) }
-        // In the same file, "5m" means five minutes.
+        // A size with the unit "m" is rejected, because "5m" means five minutes elsewhere in the same file.
         case .size: return text.last == "m" ? nil : Self.bytes(text).map { Int64($0) }
         }
     }

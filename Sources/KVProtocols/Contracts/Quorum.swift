@@ -1,15 +1,16 @@
-/// How many members of a set must agree: W for a write, R for a read.
+/// Quorum sizes: the number of members of a set that must agree, W for a write and R for a read.
 ///
-/// Fitted to the size of the set, so that every read quorum meets every write quorum: see `write(of:)` and `read(of:)`.
+/// `write(of:)` and `read(of:)` adapt them to the size of the set, so that every read quorum intersects every write
+/// quorum.
 public struct Quorum: Hashable, Sendable, Codable {
     public var write: Int
     public var read: Int
 
-    /// The quorum of a set whose members hold copies of different moments: a single member may have acknowledged a
-    /// write, so all of them must answer.
+    /// The quorum for a set whose replicas date from different points in time. An acknowledged write may be on only one
+    /// member, so a read needs a response from all of them.
     public static let recovery = Quorum(write: 1, read: 255)
 
-    /// - Parameters: both at least 1.
+    /// Values below 1 are raised to 1.
     public init(write: Int, read: Int) {
         self.write = max(1, write)
         self.read = max(1, read)
@@ -21,6 +22,6 @@ public struct Quorum: Hashable, Sendable, Codable {
     /// R(n) = max(n - W(n) + 1, min(R, n)).
     public func read(of members: Int) -> Int { max(members - write(of: members) + 1, min(read, members)) }
 
-    /// The number of members needed to elect a leader and to choose its writes.
+    /// The number of members needed to elect a leader and to commit its writes.
     public func both(of members: Int) -> Int { max(write(of: members), read(of: members)) }
 }

@@ -1,17 +1,18 @@
-/// The range of ballots, epochs, boot counters and journal positions.
+/// The valid range of ballots, epochs, boot counters and journal positions.
 package enum CounterRange {
     /// No message may carry this number or a higher one, so adding to a received counter cannot overflow.
     package static let limit: UInt64 = 1 << 62
-    /// A restore raises ballots to at most 2^61, and a recovery adds at most 10^12, so no cluster gets here. A counter
-    /// may jump to this number, but can only creep beyond it. One wrong message therefore cannot exhaust it.
+    /// A restore raises ballots to at most 2^61, and a recovery adds at most 10^12, so no real cluster reaches this
+    /// value. A counter may jump up to it, but can advance beyond it only in small steps. One bad message therefore
+    /// cannot exhaust the range.
     package static let plausible: UInt64 = 3 << 60
-    /// The same for node IDs, to which a recovery adds about a million.
+    /// The equivalent of `plausible` for node IDs, to which a recovery adds about a million.
     package static let plausibleNode = NodeID(1 << 31)
     /// The end of the year 9999, in seconds since 1970. Later times cannot be formatted.
     package static let lastSecond: UInt64 = 253_402_300_799
 }
 
-/// A field of a heartbeat or its reply that no release sends.
+/// A field of a heartbeat or its reply has a value that no release sends.
 package struct RangeError: Error, Hashable, CustomStringConvertible {
     package let field: String
 
@@ -27,19 +28,19 @@ package struct RangeError: Error, Hashable, CustomStringConvertible {
 }
 
 private enum Limit {
-    /// For names, addresses and versions, in bytes.
+    /// The maximum length of names, addresses and versions, in bytes.
     static let text: Int = 4_096
     static let words: Int = 16
     static let nodes: Int = 1_024
     static let replicas: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
-    /// The sum over all nodes and partitions still fits an `Int`.
+    /// The maximum of a statistic, chosen so that its sum over all nodes and partitions fits in an `Int`.
     static let figure: UInt64 = 1 << 48
 }
 
 extension Heartbeat {
-    /// Call this on every heartbeat that was decoded. Statistics are clamped instead of rejected, because they are
-    /// estimates, and a wrong one must not cost a node its membership. O(size).
+    /// Validates the ranges of all fields. Call this on every decoded heartbeat. Statistics are clamped instead of
+    /// rejected, because they are estimates, and a wrong one must not cost a node its membership. O(size).
     package func checked() throws(RangeError) -> Heartbeat {
         try RangeError.require("boot or durable", counters: boot, durable)
         try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)
@@ -100,7 +101,7 @@ extension Heartbeat {
 }
 
 extension HeartbeatReply {
-    /// Call this on every reply that was decoded. O(size).
+    /// Validates the ranges of all fields. Call this on every decoded reply. O(size).
     package func checked() throws(RangeError) -> HeartbeatReply {
         try RangeError.require("mapEpoch, fence or ballot", counters: mapEpoch, fence, ballot?.counter)
         try RangeError.require("missedBy", missedBy?.count ?? 0 <= Limit.nodes)
@@ -135,10 +136,10 @@ extension ClusterMap {
 }
 
 extension Membership {
-    /// The highest epoch in it.
+    /// The highest of the membership's epoch and its join epochs.
     package var highestEpoch: UInt64 { joined.reduce(epoch) { max($0, $1.epoch) } }
 
-    /// Whether a controller could have published it.
+    /// Whether all fields are in the ranges that a controller can publish.
     package var isInRange: Bool {
         func isSet(_ nodes: [NodeID]) -> Bool { nodes.count <= Limit.replicas && Set(nodes).count == nodes.count }
         let sizes: [Int] = [quorum, previousQuorum].compactMap { $0 }.flatMap { [$0.write, $0.read] }

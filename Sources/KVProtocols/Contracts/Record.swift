@@ -1,18 +1,18 @@
-/// A value or a tombstone, with the version that orders it, its expiry, and a checksum that also covers the key.
+/// A value or a tombstone, with its version, its expiry time, and a checksum that also covers the key.
 ///
-/// The checksum is computed once, when the record is created, and stays with it through peers and backends. Code that
-/// reads a record from a disk checks it with `isIntact(for:)` and returns nothing that fails.
+/// The checksum is computed once, when the record is created, and travels with it to peers and backends. Code that
+/// reads a record from disk must verify it with `isIntact(for:)`, and never return a record that fails.
 public struct Record: Hashable, Sendable {
     public var version: Version
-    /// `nil` is a tombstone: the key was deleted by this version.
+    /// `nil` for a tombstone, which marks the key as deleted at this version.
     public var value: [UInt8]?
-    /// Milliseconds since 1970 after which the value counts as deleted; 0 means never.
+    /// The time after which the value is treated as deleted, in milliseconds since 1970; 0 if it never expires.
     public var expiresAt: UInt64
     public var checksum: UInt32
 
     public var isTombstone: Bool { value == nil }
 
-    /// Creates a record as stored or received, without any check.
+    /// Creates a record from stored or received fields, without verifying the checksum.
     public init(version: Version, value: [UInt8]?, expiresAt: UInt64, checksum: UInt32) {
         self.version = version
         self.value = value
@@ -20,7 +20,7 @@ public struct Record: Hashable, Sendable {
         self.checksum = checksum
     }
 
-    /// Makes a new record of `key` and computes its checksum. O(value length).
+    /// Creates a new record for `key` and computes its checksum. O(value length).
     public init(key: Key, version: Version, value: [UInt8]?, expiresAt: UInt64 = 0) {
         self.init(
             version: version, value: value, expiresAt: expiresAt,
@@ -40,7 +40,7 @@ public struct Record: Hashable, Sendable {
         return crc.value
     }
 
-    /// The running checksum of everything in front of the value.
+    /// The checksum state after all fields that precede the value.
     @inline(__always)
     fileprivate static func checksumOfHead(
         _ key: UnsafeRawBufferPointer, _ version: Version, isTombstone: Bool, _ expiresAt: UInt64
@@ -58,8 +58,8 @@ public struct Record: Hashable, Sendable {
     }
 }
 
-/// The fixed part of a record in the form in which every engine may store it in front of the value, and in which the
-/// journal and the peers send it: 38 bytes, little-endian.
+/// The fixed-size part of a record: 38 bytes, little-endian. The journal and the peer protocol use this encoding, and
+/// any backend may store it in front of the value.
 ///
 ///     0  format (1)   1  flags (1: tombstone)   2  checksum u32   6  ballot counter u64   14  ballot node u32
 ///     18 sequence u64   26 expiry u64   34 value length u32
@@ -81,7 +81,7 @@ public struct RecordHeader: Hashable, Sendable {
         valueLength = record.value?.count ?? 0
     }
 
-    /// Reads a header from the first bytes of `bytes`; `nil` when they are too few or of another format.
+    /// Parses a header from the start of `bytes`. Returns `nil` if there are too few bytes or the format is unknown.
     public init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= RecordHeader.length, bytes[0] == RecordHeader.format, bytes[1] <= 1 else { return nil }
         isTombstone = bytes[1] == 1
@@ -95,7 +95,7 @@ public struct RecordHeader: Hashable, Sendable {
         valueLength = Int(UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 34, as: UInt32.self)))
     }
 
-    /// Writes the header into the first 38 bytes of `bytes`, which must hold as many.
+    /// Writes the header to the start of `bytes`, which must be at least 38 bytes long.
     public func write(to bytes: UnsafeMutableRawBufferPointer) {
         precondition(bytes.count >= RecordHeader.length, "a record header needs \(RecordHeader.length) bytes")
         bytes[0] = RecordHeader.format
@@ -115,26 +115,27 @@ public struct RecordHeader: Hashable, Sendable {
         return result
     }
 
-    /// The record of this header and `value` (ignored for a tombstone); not verified.
+    /// Combines this header with `value`, which is ignored for a tombstone. Does not verify the checksum.
     public func record(value: [UInt8]) -> Record {
         Record(version: version, value: isTombstone ? nil : value, expiresAt: expiresAt, checksum: checksum)
     }
 
-    /// The record of this header and a copy of `value`, if its checksum fits it and `key`; `nil` when it doesn't.
+    /// Combines this header with a copy of `value`. Returns `nil` if the checksum does not match the record and `key`.
     ///
-    /// For engines: cheaper than copying and then calling `isIntact`, since a long value is checked while it is copied.
-    /// The copy is checked, so `value` may lie in memory that others can change. O(value length).
+    /// Backends should prefer this to copying and then calling `isIntact`, because it verifies a long value while
+    /// copying it. It verifies the copy, so `value` may point to memory that is modified concurrently. O(value length).
     public func verifiedRecord(of key: Key, value: UnsafeRawBufferPointer) -> Record? {
         key.bytes.withUnsafeBytes { verifiedRecord(of: $0, value: value) }
     }
 
-    /// As above, for an engine that has the key's bytes at hand and avoids reference counting of their array.
+    /// The same for a backend that already has the key as raw bytes, which avoids reference counting on the key's
+    /// array.
     public func verifiedRecord(of key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Record? {
         var crc = Record.checksumOfHead(key, version, isTombstone: isTombstone, expiresAt)
         guard !isTombstone else { return crc.value == checksum ? record(value: []) : nil }
         guard value.count > RecordHeader.copiedFirst else {
-            // Copying a buffer into an array costs a third of filling the array in a closure, which looks up its type
-            // at run time.
+            // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up
+            // the array's type at run time.
             let copy = Array(value)
             crc.update(copy)
             return crc.value == checksum ? record(value: copy) : nil
@@ -146,7 +147,7 @@ public struct RecordHeader: Hashable, Sendable {
         return crc.value == checksum ? record(value: copy) : nil
     }
 
-    /// The length from which on values are copied and checked in one pass; for shorter ones the array's closure costs
-    /// more than that saves.
+    /// Values longer than this are copied and verified in one pass. For shorter values, the array's closure costs more
+    /// than the single pass saves.
     private static let copiedFirst = 2 << 10
 }

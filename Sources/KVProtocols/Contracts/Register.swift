@@ -1,9 +1,10 @@
-/// The transactions of one partition that are being carried out, on one member (rule 12 of the protocol).
+/// The transaction record: one member's list of a partition's transactions in progress (rule 12 in
+/// docs/maintainers/protocol.md).
 ///
-/// A register is chosen by the rules for any record, and with it each transaction that it lists. It is no key: nothing
-/// lists, counts or copies it.
+/// It is chosen (committed) by the same rules as any other record, which also commits every transaction that it lists.
+/// It is not a key, so it is never listed, counted or copied.
 public struct Register: Hashable, Sendable {
-    /// The version of a key when its transaction began; `.zero`: it had no value.
+    /// The version that a key had when the transaction began, or `.zero` if the key had no value.
     public struct Expectation: Hashable, Sendable {
         public var key: Key
         public var version: Version
@@ -13,16 +14,16 @@ public struct Register: Hashable, Sendable {
 
     /// One transaction.
     public struct Entry: Hashable, Sendable {
-        /// Every key that it names, once.
+        /// One expectation for each key that the transaction refers to.
         public var expected: [Expectation]
-        /// What it writes, versions assigned.
+        /// The records that the transaction writes, with their versions already assigned.
         public var writes: [KeyRecord]
 
         public init(expected: [Expectation], writes: [KeyRecord]) {
             (self.expected, self.writes) = (expected, writes)
         }
 
-        /// At least the length of its encoded form. O(keys).
+        /// An upper bound on the encoded size. O(keys).
         public var bytes: Int {
             expected.reduce(0) { $0 + $1.key.bytes.count + Entry.overhead }
                 + writes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) + Entry.overhead }
@@ -32,7 +33,7 @@ public struct Register: Hashable, Sendable {
     }
 
     public var version: Version
-    /// In the order in which they take effect.
+    /// The transactions in the order in which they take effect.
     public var entries: [Entry]
 
     public init(version: Version, entries: [Entry]) { (self.version, self.entries) = (version, entries) }

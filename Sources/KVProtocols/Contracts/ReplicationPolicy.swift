@@ -1,7 +1,8 @@
-/// How many members hold a partition and how many must agree: N replicas, W for a write, R for a read.
+/// The replication factor and the quorum sizes: a partition has N replicas, of which W must agree on a write and R on a
+/// read.
 ///
-/// R + W > N makes every read quorum meet every write quorum. A member set of n nodes uses `writeQuorum(of: n)` and
-/// `readQuorum(of: n)`, which keep that property for every n.
+/// R + W > N guarantees that every read quorum intersects every write quorum. A member set of n nodes uses
+/// `writeQuorum(of: n)` and `readQuorum(of: n)`, which preserve that property for every n.
 public struct ReplicationPolicy: Hashable, Sendable, Codable {
     public let replicas: Int
     public let write: Int
@@ -9,7 +10,7 @@ public struct ReplicationPolicy: Hashable, Sendable, Codable {
 
     public static let standard = ReplicationPolicy(unchecked: 3, 2, 2)
 
-    /// - Throws: `PolicyError` naming the rule and the numbers that break it.
+    /// - Throws: a `PolicyError` with the violated rule and the offending numbers.
     public init(replicas: Int, write: Int, read: Int) throws(PolicyError) {
         guard 1...9 ~= replicas else { throw .replicas(replicas) }
         guard 1...replicas ~= write else { throw .write(write, replicas: replicas) }
@@ -47,7 +48,7 @@ public struct ReplicationPolicy: Hashable, Sendable, Codable {
     }
 }
 
-/// The rule that a policy breaks; `description` says what to change.
+/// The reason that a policy is invalid. `description` explains how to fix it.
 public enum PolicyError: Error, Hashable, Sendable, CustomStringConvertible {
     case replicas(Int)
     case write(Int, replicas: Int)

@@ -1,8 +1,8 @@
-/// The part of a heartbeat with which a node that has started asks whether a rolling restart may continue.
+/// The part of a heartbeat in which a newly started node queries whether a rolling restart may continue.
 package struct Rollout: Hashable, Sendable, Codable {
-    /// The part of the controller's reply.
+    /// The controller's response to the query.
     package struct Status: Hashable, Sendable, Codable {
-        /// `nil` if the restart may continue.
+        /// The reason that the restart must wait; `nil` if it may continue.
         package let obstacle: String?
 
         package init(obstacle: String?) { self.obstacle = obstacle }

@@ -1,11 +1,12 @@
-/// SHA-256 (FIPS 180-4). It names the files of keys that are too long for a file name, and servers store tokens as
-/// these hashes.
+/// SHA-256 (FIPS 180-4). It is used to name the files of keys that are too long for a file name, and to hash the tokens
+/// that servers store.
 ///
-/// swift-crypto has it too, but brings a whole second BoringSSL beside NIOSSL's, to compile at each first build.
+/// swift-crypto is not used because it bundles a second BoringSSL in addition to NIOSSL's, which every clean build
+/// would have to compile.
 package enum SHA256 {
     package static let byteCount = 32
 
-    /// The digest's 32 bytes. Servers do this for each request with a token, which takes under 2 µs.
+    /// The 32-byte digest. Servers compute one for each request with a token, which takes under 2 µs.
     package static func digest(_ message: [UInt8]) -> [UInt8] {
         var padded = message
         padded.reserveCapacity(message.count + 72)
@@ -56,7 +57,7 @@ package enum SHA256 {
             let small1 = rotate(late, 17) ^ rotate(late, 19) ^ late >> 10
             schedule[index] = schedule[index - 16] &+ small0 &+ schedule[index - 7] &+ small1
         }
-        // The names are those of the standard.
+        // The variable names follow the standard.
         var (a, b, c, d) = (state[0], state[1], state[2], state[3])
         var (e, f, g, h) = (state[4], state[5], state[6], state[7])
         for index in 0..<64 {

@@ -1,5 +1,5 @@
-/// Where a key lives: CRC16 (XMODEM) of the key, or of its `{tag}`, modulo 16384, as Redis Cluster numbers slots.
-/// Source: the Redis Cluster specification, key distribution model and hash tags.
+/// A key's hash slot: the CRC16 (XMODEM) of the key, or of its `{tag}`, modulo 16384, as in Redis Cluster. Source: the
+/// Redis Cluster specification, key distribution model and hash tags.
 public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
     public static let count = 16384
 
@@ -13,7 +13,7 @@ public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
         rawValue = Slot.crc16(key.bytes[tag]) % UInt16(Slot.count)
     }
 
-    /// The partition that holds this slot when there are `partitions` of them, a power of two from 1 to 16384.
+    /// The partition that contains this slot. `partitions` is the partition count, a power of two from 1 to 16384.
     public func partition(of partitions: Int) -> PartitionID {
         PartitionID(UInt16(Int(rawValue) / (Slot.count / partitions)))
     }
@@ -46,7 +46,7 @@ public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
 }
 
 extension Key {
-    /// The partition that holds this key when there are `partitions` of them.
+    /// The partition that contains this key, given the partition count.
     public func partition(of partitions: Int) -> PartitionID {
         Slot(of: self).partition(of: partitions)
     }

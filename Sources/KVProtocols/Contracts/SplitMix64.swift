@@ -1,4 +1,5 @@
-/// SplitMix64 (Steele, Lea, Flood, 2014): small, seeded, the same on every platform. Never for secrets.
+/// A small, seeded random number generator (Steele, Lea, Flood, 2014) that produces the same sequence on every
+/// platform. Never use it for secrets.
 package struct SplitMix64: RandomNumberGenerator, Hashable, Sendable {
     private var state: UInt64
 
@@ -12,11 +13,11 @@ package struct SplitMix64: RandomNumberGenerator, Hashable, Sendable {
         return mixed ^ mixed >> 31
     }
 
-    /// A number from 0 up to, not including, `bound`; 0 when the bound is 0.
+    /// A number in `0..<bound`, or 0 if `bound` is 0.
     package mutating func below(_ bound: UInt64) -> UInt64 {
         bound == 0 ? 0 : next() % bound
     }
 
-    /// The same for a `bound` that is not negative.
+    /// The same for an `Int` bound, which must not be negative.
     package mutating func below(_ bound: Int) -> Int { Int(below(UInt64(bound))) }
 }

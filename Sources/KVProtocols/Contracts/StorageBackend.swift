@@ -1,61 +1,64 @@
-/// A storage engine for one node (or for the controller's state).
-///
-/// Plain, synchronous, blocking code.
+/// Stores the records of one node, or the controller's state. All calls are synchronous and may block.
 ///
 /// **Threads:** `apply`, `close` and `destroy` are called by one thread at a time, never concurrently with each other.
-/// `read`, `version`, `scan`, `metadata` and `statistics` are called from any thread, also while `apply` runs, and see
-/// the state before or after that batch, per key never a mix. They don't wait for the disk while `apply` does.
+/// `read`, `version`, `scan`, `metadata` and `statistics` may be called from any thread, even while `apply` runs. For
+/// each key, they see the state before or after that batch, never a mix. They must not wait for a concurrent `apply` to
+/// reach the disk.
 ///
-/// **Durability:** when `apply` returns, its batch is on the disk (an fsync reached it). After a crash a prefix of the
-/// last batch is present, or all or nothing of it where `capabilities.atomicBatches` is set; every earlier batch is
-/// present. All that an open engine returns is on the disk, too, even data of a process that ended before its sync,
-/// because callers discard their own copy of it.
+/// **Durability:** When `apply` returns, its batch has been synced to disk. A crash leaves all earlier batches and a
+/// prefix of the last batch. With `capabilities.atomicBatches`, the last batch is present entirely or not at all.
+/// Everything that an open backend returns must also be on disk, because callers then discard their own copy. This
+/// includes data from a process that exited before its sync.
 ///
-/// **Poison:** after a failed fsync or commit every call but `close` throws `.poisoned` until the folder is opened
-/// again.
+/// **Poisoning:** After a failed fsync or commit, every call except `close` throws `.poisoned` until the data directory
+/// is reopened.
 ///
-/// **Damage:** a record whose checksum does not match its key and content is never returned; the call throws
-/// `.damaged`.
+/// **Corruption:** A record whose checksum does not match its key and content is never returned. The call throws
+/// `.damaged` instead.
 ///
-/// **Keys:** a key is always passed with the partition of its slot.
+/// **Keys:** A key is always passed with the partition that contains its slot.
 ///
 /// Implementations must pass the suite in `KVConformance`.
 public protocol StorageBackend: AnyObject, Sendable {
-    /// The engine's abilities, constant over its life. O(1).
+    /// The backend's capabilities, which are constant for its lifetime. O(1).
     var capabilities: BackendCapabilities { get }
 
-    /// The newest applied record of `key`, tombstones included; `nil` when there is none. Cost: one point look-up.
-    /// - Throws: `.damaged` when the stored bytes fail verification, `.io`, `.poisoned`, `.closed`.
+    /// Returns the most recently applied record of `key`, which may be a tombstone, or `nil` if there is none. Cost:
+    /// one point lookup.
+    /// - Throws: `.damaged` if the stored bytes fail verification; also `.io`, `.poisoned` or `.closed`.
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record?
 
-    /// The version of the record that `read` would return, without its value. Only the header is checked: a damaged
-    /// value may go unnoticed here. Default: `read`.
+    /// Returns the version of the record that `read` would return, without its value. Only the header is checked, so a
+    /// corrupt value may go undetected. The default implementation calls `read`.
     func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version?
 
-    /// Up to `request.limit` entries in ascending order of key bytes. Cost: O(limit) where
-    /// `capabilities.orderedScan` is set, otherwise up to O(keys of the partition).
-    /// A damaged record appears as an entry without a record; the scan goes on.
+    /// Returns up to `request.limit` entries in ascending byte order of their keys. A corrupt record appears as an
+    /// entry without a record, and the scan continues. Cost: O(limit) if `capabilities.orderedScan` is set, and
+    /// otherwise up to O(keys in the partition).
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage
 
-    /// Applies the operations in order and returns once they are durable. A later operation on a key replaces an
-    /// earlier one; versions are not compared. Callers pass batches of 1 to about 100,000 operations, sorted by
-    /// partition and key between two wipes where they can.
-    /// - Throws: `.full` when the disk is full: a prefix of the operations was applied (all or none of them with
-    ///   `atomicBatches`), and the backend goes on working. `.poisoned` after a failed commit or fsync: the outcome is
-    ///   unknown until the folder is reopened. `StorageError.unavailable` if nothing was applied, for a retry.
+    /// Applies the operations in order, and returns once they are durable. A later operation on a key replaces an
+    /// earlier one; versions are not compared. Callers pass batches of 1 to about 100,000 operations. Where possible,
+    /// they sort the operations between two wipes by partition and key.
+    /// - Throws:
+    ///   - `.full` if the disk is full. A prefix of the operations was applied (all or none with `atomicBatches`), and
+    ///     the backend remains usable.
+    ///   - `.poisoned` after a failed commit or fsync. The outcome is unknown until the data directory is reopened.
+    ///   - `StorageError.unavailable` if nothing was applied and the batch should be retried.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
 
-    /// A small named value of the node or of a partition; `nil` when absent. Cost: one point look-up.
+    /// Returns a small named value that belongs to the node or to a partition, or `nil` if it is absent. Cost: one
+    /// point lookup.
     func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]?
 
-    /// Figures for people and for metrics. They may be estimates where exact ones need a scan, and must be cheap enough
-    /// to read every second.
+    /// Returns statistics for status reports and metrics. They must be cheap enough to read every second, and may be
+    /// estimates if exact values would need a scan.
     func statistics() throws(StorageError) -> BackendStatistics
 
-    /// Releases every resource. The data stays. Afterwards every call throws `.closed`; closing twice is harmless.
+    /// Releases all resources, and keeps the data. Later calls throw `.closed`, but closing twice is harmless.
     func close() throws(StorageError)
 
-    /// Closes and deletes everything that this backend stored in its folder, and nothing else.
+    /// Closes the backend, and deletes everything that it stored in its directory, but nothing else.
     func destroy() throws(StorageError)
 }
 
@@ -65,7 +68,7 @@ extension StorageBackend {
     }
 }
 
-/// One change of a batch.
+/// One operation in a batch.
 public enum StorageOperation: Hashable, Sendable {
     /// Stores the record, replacing any previous one.
     case put(PartitionID, Key, Record)
@@ -86,14 +89,15 @@ public enum MetadataScope: Hashable, Sendable {
 /// The range and form of a scan.
 public struct ScanRequest: Hashable, Sendable {
     public var partition: PartitionID
-    /// Only keys greater than this one.
+    /// If set, the scan returns only keys greater than this one.
     public var after: Key?
-    /// Only keys that start with these bytes; empty means all.
+    /// The scan returns only keys that start with these bytes. An empty prefix matches all keys.
     public var prefix: [UInt8]
-    /// At least 1. A page may hold fewer entries than that although more follow, but only the last may be empty.
+    /// The maximum number of entries in a page, at least 1. A page may have fewer entries even if more follow, but only
+    /// the last page may be empty.
     public var limit: Int
-    /// Whether entries carry values. Without, `record.value` of a live record is an empty array, and only the
-    /// header was verified.
+    /// Whether entries include their values. If `false`, `record.value` of a live record is an empty array, and only
+    /// the header is verified.
     public var values: Bool
 
     public init(partition: PartitionID, after: Key? = nil, prefix: [UInt8] = [], limit: Int, values: Bool = true) {
@@ -119,7 +123,7 @@ public struct ScanPage: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// `true` when no key of the request follows the last entry.
+    /// `true` if no more keys match the request after the last entry.
     public var isLast: Bool
 
     public init(entries: [Entry], isLast: Bool) {
@@ -128,16 +132,16 @@ public struct ScanPage: Hashable, Sendable {
     }
 }
 
-/// The abilities of an engine, on which tests of the conformance suite and decisions of the node depend.
+/// The guarantees and limits of a backend. The node and the conformance suite adapt their behaviour to them.
 public struct BackendCapabilities: Hashable, Sendable {
-    /// After a crash a batch is present as a whole or not at all.
+    /// Whether, after a crash, a batch is either entirely present or entirely absent.
     public var atomicBatches: Bool
-    /// Whether data survives the process. Only the memory backend's doesn't; a replicated node refuses such an engine
-    /// unless configured to accept it.
+    /// Whether data survives the process. Only the memory backend's data does not. A replicated node rejects such a
+    /// backend unless it is configured to allow it.
     public var durable: Bool
-    /// `scan` costs O(limit), not O(keys).
+    /// Whether `scan` costs O(limit) instead of O(keys).
     public var orderedScan: Bool
-    /// The longest value in bytes: at least 1 MiB. The node splits longer values into several records.
+    /// The maximum value length in bytes, at least 1 MiB. The node splits longer values into several records.
     public var maximumValueLength: Int
     /// The backend checksums several records together, so corruption of one can make its neighbors and scans across
     /// them throw `.damaged`. It must still never return a wrong record or report a stored one as absent.
@@ -154,21 +158,21 @@ public struct BackendCapabilities: Hashable, Sendable {
     }
 }
 
-/// Figures of an engine.
+/// A backend's size and health statistics.
 public struct BackendStatistics: Hashable, Sendable {
-    /// Records, tombstones included.
+    /// The number of records, including tombstones.
     public var keys: UInt64
-    /// `keys` is exact and maintained apart from the index, so that a difference between them reveals corruption.
+    /// Whether `keys` is exact and maintained separately from the index, so that a mismatch reveals corruption.
     package var isKeyCountExact = false
     public var bytesOnDisk: UInt64
-    /// Free space on the disk under the folder.
+    /// The free space on the data directory's disk.
     public var bytesFree: UInt64
-    /// The part of `bytesOnDisk` that the engine can overwrite without growing its files.
+    /// The part of `bytesOnDisk` that the backend can overwrite without growing its files.
     public var bytesReusable: UInt64
-    /// Engine-specific figures; names are `a-z0-9_` and become part of metric names.
+    /// Backend-specific statistics. Their names consist of `a-z0-9_`, and become part of metric names.
     public var details: [(name: String, value: UInt64)]
-    /// A sentence for the node's status that says what keeps the engine from working properly and what a person can do
-    /// about it; empty when there is nothing.
+    /// A sentence for the node's status that describes a problem with the backend and how an operator can fix it. Empty
+    /// if there is no problem.
     public var notice: String
 
     public init(

@@ -1,34 +1,35 @@
-/// What went wrong in a storage engine, in the journal, or in a data folder.
+/// An error in a backend, the journal or a data directory.
 public struct StorageError: Error, Sendable, CustomStringConvertible {
-    /// Stable names: they appear in logs, metrics and problem documents.
+    /// Stable error codes, which appear in logs, metrics and HTTP error responses.
     public enum Code: String, Hashable, Sendable, CaseIterable {
-        /// There is no space or no inode left. Nothing is lost; writing works again once there is space.
+        /// The disk has no free space or inodes. No data is lost, and writes succeed again once there is space.
         case full
-        /// The disk or the folder can't be written.
+        /// The disk or the directory is not writable.
         case readOnly = "read_only"
-        /// An earlier commit or fsync failed: nothing is acknowledged until the folder is opened again.
+        /// An earlier commit or fsync failed. Nothing is acknowledged until the directory is reopened.
         case poisoned
-        /// Stored bytes fail verification.
+        /// The stored bytes are corrupt: they fail verification.
         case damaged
-        /// Another process uses the folder.
+        /// Another process is using the directory.
         case inUse = "in_use"
-        /// The folder holds something else: another backend, a newer format, another cluster's or node's data.
+        /// The directory contains data of another backend, a newer format, or another cluster or node.
         case foreign
         /// A key, value, name or option is outside the limits.
         case invalid
-        /// The file system or library lacks something that the engine needs.
+        /// The file system or library lacks a feature that the backend needs.
         case unsupported
-        /// Reading failed, or another error of the operating system or engine.
+        /// A read failed, or the operating system or backend reported another error.
         case io
         case closed
     }
 
     public var code: Code
-    /// What happened and what to do about it, in one or two sentences. Never holds a value.
+    /// The failure and its fix, in one or two sentences. Never contains a stored value.
     public var message: String
-    /// The engine's or system's own word, such as `ENOSPC` or `SQLITE_CORRUPT (11)`; empty when there is none.
+    /// The underlying error code from the library or the operating system, such as `ENOSPC` or `SQLITE_CORRUPT (11)`.
+    /// Empty if there is none.
     public var cause: String
-    /// The file or folder, if the error has one.
+    /// The affected file or directory, if any.
     public var path: String
     /// Whether the call had no effect and may be retried. See `unavailable(_:cause:path:)`.
     public package(set) var isTemporary: Bool = false
@@ -40,10 +41,10 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
         self.path = path
     }
 
-    /// The store cannot be used for now, as when its server restarts. The code is `.io`.
+    /// Creates an error for a store that is temporarily unavailable, as when its server restarts. The code is `.io`.
     ///
-    /// A read that throws this does not count as corruption. A write that throws it is retried and does not poison the
-    /// store, so it must not have been applied, and must not take effect later.
+    /// A read that throws this error is not treated as corruption. A write that throws it is retried and does not
+    /// poison the store, so it must not have been applied, and must not take effect later.
     public static func unavailable(_ message: String, cause: String = "", path: String = "") -> StorageError {
         var error = StorageError(.io, message, cause: cause, path: path)
         error.isTemporary = true
@@ -60,7 +61,7 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
         return error
     }
 
-    /// For a backend that needs `mmap` with `MAP_SHARED`.
+    /// The error for a backend that needs `mmap` with `MAP_SHARED`, on a file system that does not support it.
     package static func noSharedMaps(cause: String, path: String) -> StorageError {
         StorageError(
             .unsupported,
@@ -68,7 +69,7 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
                 + "put the data directory on a local file system, or in a container's volume", cause: cause, path: path)
     }
 
-    /// How to replace a node's data. A node that is simply started empty could create a second cluster.
+    /// Instructions for replacing a node's data. Simply starting the node empty could create a second cluster.
     package static let rebuildAdvice =
         "stop the node, move its data directory away, and follow the steps that `kv status` shows to rebuild it from "
         + "the other replicas"

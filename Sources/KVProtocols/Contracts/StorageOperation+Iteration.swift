@@ -1,4 +1,4 @@
-/// An operation of a batch in place. It can't be copied, so examining it changes no reference counts.
+/// A noncopyable view of an operation in a batch. Inspecting it causes no reference counting.
 public struct OperationInPlace: ~Copyable {
     public let operation: StorageOperation
 }
@@ -6,14 +6,15 @@ public struct OperationInPlace: ~Copyable {
 extension [StorageOperation] {
     /// Passes every operation to `body`, in order, without copying it.
     ///
-    /// It is for engines that do little work per operation: `for in` copies an operation for each call that takes it,
-    /// which retains and releases four references. That costs about as much as lmdb takes to append a short record.
+    /// Use it in backends that do little work per operation. A `for`-`in` loop copies an operation for each call that
+    /// takes it, which retains and releases four references. That costs about as much as appending a short record in
+    /// LMDB.
     @inlinable
     public func forEachInPlace<Failure: Error>(
         _ body: (borrowing OperationInPlace) throws(Failure) -> Void
     ) throws(Failure) {
         try withUnsafeBufferPointer { operations throws(Failure) in
-            // A struct of one field lies in memory as that field does.
+            // A struct with one field has the same memory layout as that field.
             guard let start = UnsafeRawPointer(operations.baseAddress)?.assumingMemoryBound(to: OperationInPlace.self)
             else { return }
             for index in 0..<operations.count { try body(start[index]) }

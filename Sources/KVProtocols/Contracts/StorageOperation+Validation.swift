@@ -1,23 +1,23 @@
 extension StorageOperation {
-    /// Checks the contract's limits: the partition exists, the key has 1 to 480 bytes, the value fits, the name is
-    /// legal.
+    /// Checks the contract's limits: the partition exists, the key has 1 to 480 bytes, the value is not too long, and
+    /// the metadata name is valid.
     ///
-    /// Engines call it for every operation of a batch before they apply the first one, so that an invalid batch changes
-    /// nothing. O(1), except for names of metadata.
-    /// - Throws: `.invalid` that says which limit is exceeded and by how much.
+    /// Backends call this for every operation of a batch before applying any of them, so that an invalid batch changes
+    /// nothing. O(1), except for metadata names.
+    /// - Throws: `.invalid`, with a message that states which limit is exceeded and by how much.
     public func validate(partitions: Int, maximumValueLength: Int) throws(StorageError) {
         try check(partitions: partitions, maximumValueLength: maximumValueLength)
     }
 
-    /// Calls `validate` for every operation of a batch. Cheaper than a call for each, as nothing is copied.
+    /// Validates every operation of a batch. This is cheaper than separate calls, because nothing is copied.
     public static func validate(
         _ batch: [StorageOperation], partitions: Int, maximumValueLength: Int
     ) throws(StorageError) {
         for operation in batch { try operation.check(partitions: partitions, maximumValueLength: maximumValueLength) }
     }
 
-    /// Checks only lengths, and leaves messages to another function, so that a loop over it changes no reference
-    /// counts.
+    /// Checks only lengths, and builds error messages in other functions, so that a loop over it needs no reference
+    /// counting.
     @inline(__always)
     private func check(partitions: Int, maximumValueLength: Int) throws(StorageError) {
         switch self {

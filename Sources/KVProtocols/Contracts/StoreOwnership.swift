@@ -1,18 +1,21 @@
-/// Decides who may write to a backend's store. Nodes, the controller and the tools check it before they write.
+/// Determines which data directory may write to a backend's store. Nodes, the controller and the tools check this
+/// before they write.
 ///
-/// The lock of a data directory protects only a store inside it. One outside, such as a table on a database server, can
-/// be reached from any directory with the same options, so the store itself records its directory's identity.
+/// A data directory's lock protects only a store inside that directory. An external store, such as a table on a
+/// database server, is reachable from any directory with the same options, so the store itself records its directory's
+/// identity.
 package struct StoreOwnership {
-    /// What a store holds.
+    /// A summary of a store's content.
     package struct Content: Sendable {
-        /// The identity of its data directory; `nil` if it records none.
+        /// The identity of the data directory that owns the store; `nil` if none is recorded.
         package let owner: UInt64?
-        /// Whether it has been the store of a process, and not only the target of an unfinished copy.
+        /// Whether a process has run on the store. `false` if it was only the target of an unfinished copy.
         package let hasServed: Bool
         package let isEmpty: Bool
     }
 
-    /// A node's checkpoint, which has the identity in its bytes 9 to 16. It is all that released stores record.
+    /// The metadata name of a node's checkpoint, whose bytes 9 to 16 contain the identity. Stores of earlier releases
+    /// record their owner only there.
     package static let checkpointName: String = "storage_checkpoint"
     package static let controllerStateName: String = "controller_state"
     private static let ownerName: String = "storage_owner"
@@ -43,11 +46,12 @@ package struct StoreOwnership {
         return Content(owner: owner, hasServed: hasServed, isEmpty: isEmpty)
     }
 
-    /// Checks that the store may be written. Writes nothing.
+    /// Checks that the caller may write to the store. Writes nothing.
     /// - Parameters:
-    ///   - identity: that of the writer's data directory; `nil` if the store should be new.
-    ///   - adoptsData: whether data that records no owner is the writer's own, as in a released directory.
-    /// - Throws: `.foreign` with the remedy, and the backend's errors.
+    ///   - identity: the identity of the writer's data directory; `nil` if the store should be new.
+    ///   - adoptsData: whether data without a recorded owner belongs to the writer, as in a directory from an earlier
+    ///     release.
+    /// - Throws: `.foreign`, with a message that gives the fix, or the backend's errors.
     @discardableResult
     package func check(for identity: UInt64?, adoptsData: Bool = false) throws(StorageError) -> Content {
         let found: Content = try content()
@@ -65,14 +69,15 @@ package struct StoreOwnership {
         return found
     }
 
-    /// Like `check`, and then durably records the owner. Of directories that claim a store together, at most one
+    /// Like `check`, and then durably records the owner. If several directories claim a store concurrently, at most one
     /// succeeds.
     ///
-    /// A backend has no compare-and-swap, so this is Lamport's splitter: announce the arrival, close the door unless it
-    /// is closed, and win if no other arrival has followed. Both records stay, to stop a slower claim.
+    /// A backend has no compare-and-swap, so this uses Lamport's splitter. A claimant writes its identity as the last
+    /// arrival, fails if the door record is already set, and otherwise sets it. It wins if it is still the last
+    /// arrival. Both records are kept, to stop a slower claimant.
     package func claim(for identity: UInt64, adoptsData: Bool = false) throws(StorageError) {
         guard try check(for: identity, adoptsData: adoptsData).owner == nil else { return }
-        // A claim that a crash has interrupted continues behind the door.
+        // If a crash interrupted this claim after it had set the door, resume at the final check.
         if try self.identity(named: Self.doorName) != identity {
             try write(identity, to: Self.arrivalName)
             guard try self.identity(named: Self.doorName) == nil else { throw Self.contested }

@@ -4,10 +4,11 @@ package protocol SystemPartition: Sendable {
     /// Does not wait for the node's event loop.
     var status: SystemStatus { get }
 
-    /// Blocks for a few seconds at most, so it must not be called on an event loop.
+    /// Blocks for up to a few seconds, so it must not be called on an event loop.
     func run(_ request: SystemRequest) -> SystemResponse
 
-    /// Learns the sender's peer address. If all addresses change, the nodes must connect before a map can list them.
+    /// Records the sender's peer address. If all addresses change, the nodes must connect before a map can list the new
+    /// ones.
     func notePeer(_ heartbeat: Heartbeat)
 
     /// Records a member's report that a recovery has dropped this node, which then stops voting. See `LeftBehind`.
@@ -43,7 +44,7 @@ package enum SystemRequest: Sendable {
     case read(Int)
     /// Reads this replica, whose record may be stale or uncommitted.
     case readLocally(Int)
-    /// Writes the record if it has this version.
+    /// Compare-and-swap: writes the record only if it has this version.
     case swap(Int, [UInt8], Version)
     /// Writes the record if it is absent and this node leads under this ballot. A recovery makes all records absent
     /// again, so absence alone would not fence an old controller.
@@ -61,7 +62,7 @@ package enum SystemResponse: Equatable, Sendable {
     case absent
     /// The write is durable on a majority.
     case written(Version)
-    /// Nothing was written: the condition failed, or this node does not lead a majority.
+    /// Nothing was written, because the condition failed or this node is not a leader with a majority.
     case rejected
     /// The write may take effect now, later or never.
     case unknown

@@ -5,11 +5,11 @@
 package struct TokenLedger: Hashable, Sendable, Codable {
     package struct Token: Hashable, Sendable, Codable {
         package var name: String
-        /// In lowercase hexadecimal digits. It identifies the token, because names can be reused.
+        /// The token's hash in lowercase hexadecimal. It identifies the token, because names can be reused.
         package var sha256: String
         /// `read`, `write` or `admin`.
         package var rights: String
-        /// Empty: all keys.
+        /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String
         /// Incremented when the permissions are edited.
         package var revision: UInt32 = 0
@@ -27,14 +27,14 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         }
     }
 
-    /// The limit of `size` in the controller's state: about 3,000 tokens or 27,000 revocations.
+    /// The maximum `size` in the controller's state: about 3,000 tokens or 27,000 revocations.
     package static let maximumSize = 512 << 10
 
     /// The valid tokens, sorted by name.
     package let tokens: [Token]
     /// The fingerprints of revoked tokens, sorted.
     package let revoked: [String]
-    /// Identifies the content.
+    /// A hash of the content, for comparing ledgers.
     package let digest: String
 
     package init(tokens: [Token] = [], revoked: [String] = []) {
@@ -58,7 +58,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
             revoked: try container.decode([String].self, forKey: .revoked))
     }
 
-    /// An upper bound of the entries' length as JSON, in bytes. A revocation always reduces it.
+    /// An upper bound on the size of the entries as JSON, in bytes. A revocation always reduces it.
     package var size: Int {
         let texts = tokens.flatMap { [$0.name, $0.sha256, $0.rights] } + revoked
         var size = 0
@@ -85,7 +85,7 @@ package struct TokenReport: Hashable, Sendable, Codable {
     package var digest: String?
     /// Whether the ledger would survive a restart.
     package var saved: Bool
-    /// Present if the controller's ledger lacked some of it.
+    /// The process's ledger, present if it has entries that the controller's ledger lacked.
     package var ledger: TokenLedger?
 
     package init(digest: String?, saved: Bool, ledger: TokenLedger?) {

@@ -1,15 +1,16 @@
-/// What a node's clients have asked since its process began: running totals, so that a lost heartbeat loses nothing.
+/// A node's client request statistics since its process started. They are cumulative, so a lost heartbeat loses no
+/// counts.
 public struct Traffic: Hashable, Sendable, Codable {
-    /// The highest duration of each step but the last, in milliseconds; what takes longer is in the last.
+    /// The upper bounds of the latency buckets (steps), in milliseconds. A final bucket counts all longer requests.
     public static let stepMilliseconds: [UInt64] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000]
 
-    /// Operations that ended well, by duration: one count for each step.
+    /// The number of successful operations in each latency bucket.
     public var reads = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
     public var writes = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
     public var refused: UInt64 = 0
-    /// Writes that may take effect now, later or never.
+    /// The number of writes with an unknown outcome, which may take effect now, later or never.
     public var unknown: UInt64 = 0
-    /// The disk under the data folder; absent when it isn't known.
+    /// The size and free space of the data directory's disk; absent if unknown.
     public var disk: Disk?
 
     public struct Disk: Hashable, Sendable, Codable {
@@ -19,13 +20,13 @@ public struct Traffic: Hashable, Sendable, Codable {
 
         public init(size: UInt64, free: UInt64) { (self.size, self.free) = (size, min(free, size)) }
 
-        /// From 0 to 1.
+        /// The fraction of the disk that is used, from 0 to 1.
         public var usedShare: Double { size > 0 ? 1 - Double(min(free, size)) / Double(size) : 0 }
     }
 
     public init() {}
 
-    /// The place of a duration among the steps.
+    /// The index of the latency bucket for a duration.
     public static func step(of milliseconds: UInt64) -> Int {
         stepMilliseconds.firstIndex { milliseconds <= $0 } ?? stepMilliseconds.count
     }

@@ -1,7 +1,7 @@
-/// The longest values that clients may write over HTTP, in bytes.
+/// The maximum sizes of values that clients may write over HTTP, in bytes.
 ///
-/// Redis listeners can have a higher limit than HTTP. A restore or import writes their records over HTTP, possibly at a
-/// node without a listener, so the higher limit belongs to the names of those records.
+/// Redis listeners can have a higher limit than HTTP. A restore or import writes Redis records over HTTP, possibly
+/// through a node without a listener, so the higher limit applies to every key that has the form of a Redis record.
 package struct ValueLimits: Hashable, Sendable {
     package static let standard: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
 

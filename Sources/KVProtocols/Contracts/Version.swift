@@ -1,4 +1,5 @@
-/// The right of a leader to write to one partition. Totally ordered; never used twice.
+/// Identifies one leadership of a partition, like a term in Raft, and authorizes that leader to write. Ballots are
+/// totally ordered and never reused.
 public struct Ballot: Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     public var counter: UInt64
     public var node: NodeID
@@ -17,8 +18,8 @@ public struct Ballot: Hashable, Comparable, Sendable, Codable, CustomStringConve
     public var description: String { "\(counter).\(node)" }
 }
 
-/// The order of a key's records: the ballot of the leader that wrote them and that leader's sequence number. The text
-/// form `counter.node.sequence` is the ETag.
+/// Orders the records of a key. It consists of the ballot of the leader that wrote the record, and that leader's
+/// sequence number. The text form `counter.node.sequence` is the ETag.
 public struct Version: Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     public var ballot: Ballot
     public var sequence: UInt64

@@ -1,6 +1,6 @@
-/// One thing that an operator can do, in `GET /health` and `/recover`. The entries are in order of preference.
+/// One action that an operator can take, in `GET /health` and `/recover`. The entries are in order of preference.
 package struct AdviceDocument: Codable, Hashable, Sendable {
-    /// What the operator must know to be true, because the cluster cannot. `text` says the same.
+    /// A precondition that the operator must verify, because the cluster cannot. `text` states it too.
     package struct Condition: DocumentWord {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -19,7 +19,7 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let existingCluster: Condition = "existing_cluster"
         package static let isMember: Condition = "is_member"
         package static let isNotMember: Condition = "is_not_member"
-        /// The operator chooses the other continuation of the cluster.
+        /// The operator chooses to keep the other branch of a diverged cluster.
         package static let keepOther: Condition = "keep_other"
         /// The nodes are stopped, and the operator accepts the plan.
         package static let areStopped: Condition = "are_stopped"
@@ -29,9 +29,9 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
     }
 
     package struct Command: Codable, Hashable, Sendable {
-        /// A line for a POSIX shell. Words in capitals stand for paths that the cluster does not know.
+        /// A command line for a POSIX shell. Uppercase words are placeholders for paths that the cluster does not know.
         package let run: String
-        /// The node on whose machine it runs. Absent for a command that runs wherever `kv status` does.
+        /// The node on whose machine to run the command. Absent if it can run wherever `kv status` works.
         package let machine: String?
 
         package init(_ run: String, on machine: String? = nil) {

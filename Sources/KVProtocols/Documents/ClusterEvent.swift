@@ -1,4 +1,4 @@
-/// Something that happened to the cluster and that a person may want to know.
+/// An entry in the cluster's event log, for operators.
 package struct ClusterEvent: Hashable, Sendable, Codable {
     package struct Kind: DocumentWord {
         package let rawValue: String
@@ -7,12 +7,12 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let controllerStarted: Kind = "controller_started"
         package static let clusterCreated: Kind = "cluster_created"
         package static let nodeJoined: Kind = "node_joined"
-        /// A node's process was restarted before it counted as failed.
+        /// A node's process restarted before the node was considered failed.
         package static let nodeUp: Kind = "node_up"
         package static let failureDetected: Kind = "failure_detected"
         /// A failed node has sent a heartbeat again.
         package static let nodeReturned: Kind = "node_returned"
-        /// A node's data folder was emptied, swapped or rolled back: it is a new member under the old name.
+        /// A node's data directory was wiped, swapped or rolled back. The node is now a new member with its old name.
         package static let nodeReplaced: Kind = "node_replaced"
         package static let rereplicationStarted: Kind = "rereplication_started"
         package static let rereplicationFinished: Kind = "rereplication_finished"
@@ -24,9 +24,9 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let nodeUndrained: Kind = "node_undrained"
         package static let nodeDrained: Kind = "node_drained"
         package static let nodeRemoved: Kind = "node_removed"
-        // Kinds since level 6. Programs of level 5 can't read them, and never get any.
+        // The following kinds require level 6. Level 5 binaries cannot read them, and never receive them.
         package static let policyChanged: Kind = "policy_changed"
-        /// The cluster has a new level: programs of the previous release are refused.
+        /// The cluster level was raised, so binaries of the previous release are now rejected.
         package static let upgraded: Kind = "upgraded"
         package static let alarmRaised: Kind = "alarm_raised"
         package static let alarmCleared: Kind = "alarm_cleared"
@@ -47,27 +47,28 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let error: Severity = "error"
     }
 
-    /// Grows; with gaps after a restart of the controller.
+    /// Increases with each event, with gaps after a controller restart.
     package var id: UInt64
     /// ISO 8601 in UTC with milliseconds, from the controller's wall clock.
     package var time: String
     package var kind: Kind
     package var severity: Severity
-    /// A sentence.
+    /// A human-readable sentence.
     package var message: String
-    /// The name of the node concerned; absent when there is none.
+    /// The name of the affected node, if any.
     package var node: String?
     /// A `ReasonCode` that refines `kind`, such as the cause of an alarm; absent when there is none.
     package var code: String?
-    /// The partition concerned; absent when there is none.
+    /// The affected partition, if any.
     package var partition: Int?
-    /// The number of partitions concerned.
+    /// The number of affected partitions.
     package var partitions: Int?
-    /// The duration of what has ended, in milliseconds; for progress, the time so far.
+    /// The duration of the finished activity in milliseconds, or the elapsed time in a progress event.
     package var durationMs: Int?
-    /// Keys compared and copied: as leaders reported them, or, for moves between two heartbeats, estimated.
+    /// The number of keys compared and copied, as the leaders reported it. It is estimated for moves that started and
+    /// finished between two heartbeats.
     package var keys: UInt64?
-    /// The estimated space of those keys on the leaders' disks.
+    /// The estimated size of those keys on the leaders' disks.
     package var bytes: UInt64?
     /// Present in events of the kind `audit`.
     package var audit: Audit?
@@ -89,7 +90,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         bytes = figures.bytes
     }
 
-    /// Who did what. `AuditRecord` describes the fields.
+    /// The details of an audited action. `AuditRecord` describes the fields.
     package struct Audit: Hashable, Sendable, Codable {
         package var id: String
         /// ISO 8601, from the clock of the process that performed the action.
@@ -106,7 +107,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         }
     }
 
-    /// The numbers of an event; those that don't apply are `nil`.
+    /// The statistics of an event. Those that do not apply are `nil`.
     package struct Figures: Hashable, Sendable {
         package var partitions: Int?
         package var durationMs: Int?

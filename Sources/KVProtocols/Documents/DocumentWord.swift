@@ -1,4 +1,5 @@
-/// One of some words, such as a state. Later releases may add to them, so a program reads any.
+/// An extensible string enumeration in a JSON document, such as a state. Later releases may add values, so any string
+/// decodes.
 package protocol DocumentWord: RawRepresentable, Codable, Hashable, Sendable, ExpressibleByStringLiteral,
     CustomStringConvertible
 where RawValue == String {

@@ -1,7 +1,7 @@
 /// `GET /join` and `POST /join`: the settings that a new node needs before it opens its storage.
 package struct JoinDocument: Codable, Hashable, Sendable {
     package var name: String
-    /// In decimal digits.
+    /// The cluster ID, in decimal.
     package var clusterID: String
     package var partitions: Int
     /// An incomplete configuration file, as JSON text.
@@ -10,9 +10,9 @@ package struct JoinDocument: Codable, Hashable, Sendable {
     package var controllers: [String] = []
     /// The addresses that other nodes advertise.
     package var addresses: [String] = []
-    /// In decimal digits. Present in the response to `POST`.
+    /// The invitation's ID, in decimal. Present in the response to `POST`.
     package var invitation: String?
-    /// ISO 8601. Present with `invitation`.
+    /// When the invitation expires, in ISO 8601. Present with `invitation`.
     package var expires: String?
 
     package init(name: String, clusterID: String, partitions: Int, template: String) {
@@ -30,9 +30,9 @@ package struct TokensDocument: Codable, Hashable, Sendable {
     package struct Token: Codable, Hashable, Sendable {
         package var name: String
         package var rights: String
-        /// Empty: all keys.
+        /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String
-        /// Tells tokens of one name apart: the first 16 hexadecimal digits of the SHA-256 hash. Since 0.4.0.
+        /// Distinguishes tokens with the same name: the first 16 hexadecimal digits of the SHA-256 hash. Since 0.4.0.
         package var id: String?
 
         package init(name: String, rights: String, prefix: String, id: String? = nil) {

@@ -21,16 +21,16 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     }
 
     package var status = "controller up"
-    /// Nodes that are up.
+    /// The number of nodes that are up.
     package var workersCount: Int
     package var verdict: Verdict
-    /// Why the verdict is not `ok`, in sentences.
+    /// Sentences that explain why the health status is not `ok`.
     package var reasons: [String]
     /// The code of each entry of `reasons`. Older releases don't send it.
     package var reasonCodes: [ReasonCode]?
     /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
     package var reasonNodes: [String?]?
-    /// Remarks for people about conditions that limit nobody. Releases of level 5 don't send it.
+    /// Remarks for operators about conditions that do not affect service. Level 5 releases do not send it.
     package var notes: [String]?
     /// Absent when there is nothing to do, and in releases before 0.5.0.
     package var advice: [AdviceDocument]?
@@ -40,11 +40,12 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var mapEpoch: UInt64
     package var nodes: Nodes
     package var partitions: PartitionCountsDocument
-    /// The nodes that were lost at once, while nothing is moved because of it.
+    /// The nodes that failed together and raised an alarm. No replicas move until they return or the alarm is
+    /// acknowledged.
     package var alarm: [String]?
-    /// Whether the controller can store its state. Absent in answers of releases that were never published.
+    /// Whether the controller can store its state. Absent only in responses of unpublished releases.
     package var storable: Bool?
-    /// Whether nothing is repaired before a person calls `kv recover`. Releases of level 5 don't send it.
+    /// Whether repairs are suspended until an operator runs `kv recover`. Level 5 releases do not send it.
     package var recoveryNeeded: Bool?
     /// The node that runs the embedded controller. Absent with a separate controller, and while none is active.
     package var active: String?
@@ -54,10 +55,10 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var controllerMoving: Bool?
     /// Absent when there are none.
     package var conditions: [ConditionDocument]?
-    /// These three are absent without a cluster map, and in older releases.
+    /// This field and the next two are absent without a cluster map, and in older releases.
     package var policy: PolicyDocument?
     package var unavailable: UnavailableDocument?
-    /// The lowest figures of all partitions.
+    /// The minimum of each value across all partitions.
     package var redundancy: RedundancyDocument?
     /// Absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
@@ -87,7 +88,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The numbers of partitions by state.
+/// The number of partitions in each state.
 package struct PartitionCountsDocument: Codable, Hashable, Sendable {
     package var total = 0
     package var ok = 0
@@ -131,7 +132,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// The stable code of each entry in `reasons`. Absent in older releases.
     package var reasonCodes: [String]?
     package var node: String
-    /// `nil` (null) while it is no member.
+    /// The node's ID; `nil` (null) while it is not a member.
     @OrNull package var id: UInt32?
     package var cluster: String
     /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
@@ -173,7 +174,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The member that `GET /health` of the controller and that of a node share.
+/// The field that is common to the controller's and a node's response to `GET /health`.
 package struct ClusterNameDocument: Codable, Hashable, Sendable {
     package var cluster: String
 }
@@ -186,13 +187,13 @@ package struct VersionDocument: Codable, Hashable, Sendable {
     package init(version: String, protocol: Int) { (self.version, self.protocol) = (version, `protocol`) }
 }
 
-/// `GET /whoami`: what the sender of the request may do.
+/// `GET /whoami`: the caller's permissions.
 package struct GrantDocument: Codable, Hashable, Sendable {
-    /// The token's; empty where nobody needs one.
+    /// The token's name; empty if the cluster does not require tokens.
     package var name: String
     /// `read`, `write` or `admin`.
     package var rights: String
-    /// What the keys begin with that it is for; empty: all keys.
+    /// The key prefix to which the token is restricted; empty for all keys.
     package var prefix: String
 
     package init(name: String, rights: String, prefix: String) {

@@ -1,6 +1,6 @@
 /// `GET /history?range=`.
 package struct HistoryDocument: Codable, Hashable, Sendable {
-    /// In steps of 5 s, a minute and 15 minutes.
+    /// The time ranges, whose sample intervals are 5 s, 1 minute and 15 minutes respectively.
     package enum Range: String, CaseIterable, Sendable {
         case quarter = "15m"
         case halfDay = "12h"
@@ -10,8 +10,11 @@ package struct HistoryDocument: Codable, Hashable, Sendable {
     /// The time of the first sample, in milliseconds since 1970.
     package var from: UInt64
     package var stepMs: Int
-    /// `writes`, `reads`, `refused` and `unknown` per second; `write_ms` and `read_ms`, the 99th percentile of
-    /// durations; `disk`, the used share. Oldest first; `nil` (null) where nothing is known.
+    /// The time series by name, oldest sample first. A sample is `nil` (null) if there is no data.
+    ///
+    /// - `writes`, `reads`, `refused` and `unknown` are rates per second.
+    /// - `write_ms` and `read_ms` are the 99th percentile of latency.
+    /// - `disk` is the fraction of disk space used.
     package var series: [String: [Double?]]
 
     package init(from: UInt64, stepMs: Int, series: [String: [Double?]]) {
@@ -24,14 +27,14 @@ package struct HistoryDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// `POST /nodes/{name}/drain?plan=true`: what a drain would move where.
+/// `POST /nodes/{name}/drain?plan=true`: the replicas that a drain would move, and their destinations.
 package struct DrainPlanDocument: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var node: String
-        /// Replicas that it would get, and their estimated size.
+        /// The number of replicas that this node would receive, and their estimated size.
         package var partitions: Int
         package var bytes: UInt64
-        /// Free bytes on its disk; absent when they aren't known.
+        /// The free bytes on the node's disk; absent if unknown.
         package var free: UInt64?
 
         package init(node: String, partitions: Int, bytes: UInt64, free: UInt64?) {
@@ -39,13 +42,13 @@ package struct DrainPlanDocument: Codable, Hashable, Sendable {
         }
     }
 
-    /// Replicas of the node that would move, and their estimated size.
+    /// The number of the drained node's replicas that would move, and their estimated size.
     package var partitions: Int
     package var bytes: UInt64
     package var nodes: [Node]
-    /// Nodes whose disks have too little room for that.
+    /// The nodes that lack the disk space for the replicas that they would receive.
     package var short: [String]
-    /// Why a drain would be refused; absent when it wouldn't be.
+    /// The reason that a drain would be rejected; absent if it would be accepted.
     package var reason: String?
     /// Absent if there is enough space.
     package var waitingForSpace: ShortageDocument?

@@ -1,18 +1,19 @@
-// Answers about keys and their values.
+// Requests and responses for keys and their values.
 
-/// A key with its properties: an item of a listing, the JSON form of a value, and a change that a watch reports.
+/// A key and its properties. Used for the items of a listing, the JSON form of a value, and the changes that a watch
+/// reports.
 package struct EntryDocument: Codable, Hashable, Sendable {
     package var key: String
     /// Absent when values were not requested, and for a deleted key.
     package var value: String?
-    /// `base64` when the value is no text; absent otherwise.
+    /// `base64` if the value is not valid UTF-8; otherwise absent.
     package var encoding: String?
     package var version: String
     /// In milliseconds since 1970; absent when the value doesn't expire.
     package var expiresAt: UInt64?
-    /// Bytes of the whole value; only in lists that show values.
+    /// The size of the whole value in bytes. Present only in listings that include values.
     package var size: Int?
-    /// The same for all changes of one transaction; only in watches.
+    /// An ID that all changes of one transaction share. Present only in watches.
     package var transaction: String?
 
     package init(key: String, value: String?, encoding: String?, version: String, expiresAt: UInt64?) {
@@ -32,20 +33,21 @@ package struct EntryDocument: Codable, Hashable, Sendable {
 /// The result of a write: `PUT /kv/{key}` and `POST /kv/{key}/increment`.
 package struct WrittenDocument: Codable, Hashable, Sendable {
     package var key: String
-    /// The sum of an increment; absent otherwise.
+    /// The value after an increment; otherwise absent.
     package var value: String?
     package var version: String
-    /// The number of members that had it on disk, and the number that had to.
+    /// The number of replicas that had the write on disk, and the number that was required.
     package var acks: Int
     package var required: Int
-    /// Only when it was asked for.
+    /// Present only if the client requested it.
     package var path: Path?
 
-    /// The write's way through the members of its partition.
+    /// A trace of the write through the replicas of its partition.
     package struct Path: Codable, Hashable, Sendable {
         package var asked: String
         package var leader: String
-        /// In milliseconds after the write arrived. This and the members are known only when the leader was asked.
+        /// The time from the write's arrival to its commit, in milliseconds. This and `members` are known only if the
+        /// client sent the write directly to the leader.
         package var chosenMs: Double?
         package var members: [Member]?
 
@@ -57,7 +59,7 @@ package struct WrittenDocument: Codable, Hashable, Sendable {
 
     package struct Member: Codable, Hashable, Sendable {
         package var node: String
-        /// `nil` (null) when the member had not stored it yet.
+        /// `nil` (null) if the member had not stored the write yet.
         @OrNull package var onDiskMs: Double?
 
         private enum CodingKeys: String, CodingKey {
@@ -72,9 +74,9 @@ package struct KeysDocument: Codable, Hashable, Sendable {
     package var keys: [EntryDocument]
     /// The common prefixes, up to the delimiter, of keys that were not listed themselves.
     package var prefixes: [String]
-    /// Where the next page begins; `nil` (null) after the last one.
+    /// The cursor for the next page; `nil` (null) on the last page.
     @OrNull package var nextCursor: String?
-    /// Partitions that could not be queried: their keys are missing.
+    /// The partitions that could not be queried, and whose keys are therefore missing.
     package var incomplete: [Int]
 
     private enum CodingKeys: String, CodingKey {
@@ -93,7 +95,7 @@ package struct BatchDocument: Codable, Hashable, Sendable {
         package var encoding: String?
         /// The time to live in seconds.
         package var ttl: Double?
-        /// What an increment adds; 1 when absent.
+        /// The amount that an increment adds. Defaults to 1.
         package var by: Int64?
         package var keepTTL: Bool?
 
@@ -120,9 +122,9 @@ package struct BatchDocument: Codable, Hashable, Sendable {
     package init(operations: [Operation]) { self.operations = operations }
 }
 
-/// The answer of `POST /batch`: the result of each operation, in the same order.
+/// The response to `POST /batch`: the result of each operation, in the same order.
 package struct BatchResultsDocument: Codable, Hashable, Sendable {
-    /// The members of an entry, of a write or of a problem, by `status`.
+    /// Has the fields of an entry, a write result or an error, depending on `status`.
     package struct Result: Codable, Hashable, Sendable {
         package var op: String
         package var key: String
@@ -152,7 +154,7 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
     package var results: [Result]
 }
 
-/// `GET /replicas`: what each member of the key's partition holds.
+/// `GET /replicas`: the key's record on each replica of its partition.
 package struct ReplicasDocument: Codable, Hashable, Sendable {
     package struct Replica: Codable, Hashable, Sendable {
         package var node: String
@@ -163,7 +165,7 @@ package struct ReplicasDocument: Codable, Hashable, Sendable {
         /// Whether the member's record equals the leader's.
         package var agrees: Bool
         package var version: String?
-        /// Bytes of the value.
+        /// The size of the value in bytes.
         package var size: Int?
         package var deleted: Bool?
         package var hash: String?

@@ -21,7 +21,7 @@ package struct LatencyDocument: Codable, Hashable, Sendable {
     package var commit: Summary?
     package var read: Summary?
     package var journalSync: Summary?
-    /// The operations in all commits together.
+    /// The total number of operations in all commits.
     package var committedOperations: UInt64
 
     package init(

@@ -31,7 +31,7 @@ package struct MapDocument: Codable, Hashable, Sendable {
         package var members: [String]
         /// The previous members while a move is in progress; `nil` (null) without one.
         @OrNull package var previous: [String]?
-        /// `nil` (null) while nobody leads.
+        /// `nil` (null) while the partition has no leader.
         @OrNull package var leader: String?
 
         package init(partition: Int, epoch: UInt64, members: [String], previous: [String]?, leader: String?) {
@@ -57,7 +57,7 @@ package struct MapDocument: Codable, Hashable, Sendable {
     }
 
     package var cluster: String
-    /// In decimal. Older releases do not send it.
+    /// The cluster ID, in decimal. Older releases do not send it.
     package var clusterID: String?
     package var epoch: UInt64
     package var policy: Policy
@@ -85,10 +85,10 @@ package struct KeyMapDocument: Codable, Hashable, Sendable {
     package var epoch: UInt64
     /// The preferred leader.
     package var primary: String
-    /// `nil` (null) while nobody leads.
+    /// `nil` (null) while the partition has no leader.
     @OrNull package var leader: String?
     package var replicas: [String]
-    /// The addresses of those replicas, by name.
+    /// The addresses of the replicas, by node name.
     package var addresses: [String: String]
 
     package init(

@@ -1,6 +1,6 @@
 /// `GET /nodes`.
 package struct NodesDocument: Codable, Hashable, Sendable {
-    /// Problems first, then by name.
+    /// Nodes with problems come first, then the rest by name.
     package var nodes: [NodeDocument]
 
     package init(nodes: [NodeDocument]) { self.nodes = nodes }
@@ -12,16 +12,17 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        /// The node can't make writes durable, or was refused.
+        /// The node cannot make writes durable, or the controller rejected it.
         package static let failed: State = "failed"
         package static let down: State = "down"
         package static let suspect: State = "suspect"
-        /// The node is up but limited, for example by a full or hung disk. It keeps its replicas and gets no more.
+        /// The node is up but limited, for example by a full or hung disk. It keeps its replicas but receives no new
+        /// ones.
         package static let degraded: State = "degraded"
         /// The node is configured, but has never sent a heartbeat.
         package static let waiting: State = "waiting"
         package static let draining: State = "draining"
-        /// A member that holds nothing yet.
+        /// The node is a member, but has no replicas yet.
         package static let joining: State = "joining"
         package static let up: State = "up"
 
@@ -31,7 +32,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     }
 
     package var name: String
-    /// 0 while it is no member.
+    /// The node's ID; 0 while it is not a member.
     package var id: UInt32 = 0
     package var state: State
     /// Sentences that explain the state or the node's limits.
@@ -42,11 +43,11 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var drained: Bool?
     /// `true` if the node will be removed after its drain; otherwise absent.
     package var removing: Bool?
-    /// `host:port` for clients, and for other nodes.
+    /// The node's `host:port` for clients. `peerAddress` is the one for other nodes.
     package var address = ""
     package var peerAddress = ""
     package var zone = ""
-    /// The node's share of replicas compared with other nodes.
+    /// The node's share of replicas relative to other nodes.
     package var weight: Int
     /// The type in the node's configuration, such as `lmdb` or `plugin`.
     package var backend = ""
@@ -59,16 +60,16 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var bytesOnDisk: UInt64 = 0
     /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
     package var bytesReusable: UInt64?
-    /// The space that the journal and the reserves take, besides `bytesOnDisk`. Absent for older nodes.
+    /// The space that the journal and the reserves use, in addition to `bytesOnDisk`. Absent for older nodes.
     package var bytesReserved: UInt64?
     /// Absent for older nodes, for nodes that are down, and in the first seconds after a start.
     package var storageLatency: LatencyDocument?
-    /// Changed keys that its engine doesn't have yet, and doesn't count: they are in the journal.
+    /// The number of changed keys that are still only in the journal. The backend's statistics do not include them.
     package var unflushed: UInt64?
     /// The highest cluster level that the node supports; absent for level 5.
     package var level: Int?
     package var replicas = 0
-    /// The number of partitions that it leads.
+    /// The number of partitions that the node leads.
     package var leading = 0
     /// `nil` (null) when no heartbeat has arrived since the controller started.
     @OrNull package var lastHeartbeatMsAgo: Int?
@@ -76,13 +77,13 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var incarnation = "0"
     package var boot: UInt64 = 0
     package var version = ""
-    /// The numbers of the partitions that it holds; absent in `GET /nodes`.
+    /// The partitions of which the node has a replica; absent in `GET /nodes`.
     package var partitions: [Int]?
     /// Counters since the node started; absent until it detects corruption.
     package var quarantines: UInt64?
     package var verificationMismatches: UInt64?
 
-    /// A node of which nothing else is known.
+    /// Creates a document for a node about which nothing else is known.
     package init(name: String, state: State, reasons: [String], weight: Int) {
         self.name = name
         self.state = state

@@ -1,4 +1,4 @@
-// Answers to what operators ask and change.
+// Requests and responses of the admin API.
 
 /// `GET` and `PUT /policy`.
 package struct PolicyDocument: Codable, Hashable, Sendable {
@@ -37,11 +37,12 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package var source: Source
     /// The number of nodes that may hold replicas.
     package var nodes: Int
-    /// The number of partitions that have other sizes, or are in the middle of a move.
+    /// The number of partitions that do not match the policy yet, or are moving.
     package var partitionsLeft: Int
-    /// What a pending policy change is waiting for; absent when no change is pending.
+    /// The reason that a policy change is pending; absent if none is.
     package var pending: String?
-    /// Present if the configuration has another policy: why that is not applied, and the command that applies it.
+    /// Present if the configuration specifies a different policy. Explains why that policy is not applied, and gives
+    /// the command that applies it.
     package var unapplied: String?
 
     package init(
@@ -61,9 +62,9 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
 
 /// `GET /upgrade` and `POST /upgrade/finish`.
 package struct UpgradeDocument: Codable, Hashable, Sendable {
-    /// The version of messages and stored data in the cluster.
+    /// The cluster level: the version of the wire and disk formats in use.
     package var level: Int
-    /// The highest level that the controller's release knows.
+    /// The highest level that the controller's release supports.
     package var newest: Int
     package var finished: Bool
     /// Nodes that have not sent a heartbeat with the new release yet.
@@ -87,12 +88,13 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             package init(rawValue: String) { self.rawValue = rawValue }
 
             package static let answered: State = "answered"
-            /// The node's folder is an older copy: where others have everything, it gets new copies from them.
+            /// The node's data directory was restored from an older copy. It resyncs the partitions for which other
+            /// replicas have all the data.
             package static let putBack: State = "put_back"
             package static let silent: State = "silent"
-            /// It claims to have data, but is not known to be a member. The operator must include or exclude it.
+            /// The node claims to have data, but is not known to be a member. The operator must include or exclude it.
             package static let unverified: State = "unverified"
-            /// Its response is ignored.
+            /// The node's response is ignored.
             package static let excluded: State = "excluded"
         }
 
@@ -114,16 +116,17 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     }
 
     package var cluster: String
-    /// Whether the recovery has happened; otherwise this describes what would.
+    /// Whether the recovery has been performed. If `false`, this document describes the plan.
     package var done: Bool
     package var needed: Bool
-    /// The cluster's level. Programs that don't know it can't be started afterwards.
+    /// The cluster level. Binaries that do not support it cannot be started after the recovery.
     package var level: Int
     package var nodes: [Node]
     package var partitions: Int
-    /// Partitions whose newest writes may be missing; deleted keys may come back in them.
+    /// The partitions whose newest writes may be missing, and in which deleted keys may reappear.
     package var incomplete: [Int]
-    /// Those of `incomplete` that have no complete replica left, so that any key may be missing. Absent if empty.
+    /// The partitions in `incomplete` that have no complete replica left, so that any key may be missing. Absent if
+    /// empty.
     package var lost: [Int]?
     /// Partitions that have every acknowledged write, but too few intact replicas for a quorum. Absent if empty.
     package var withoutQuorum: [Int]?
@@ -133,11 +136,13 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var plan: String?
     /// The nodes that know that an earlier recovery has dropped them. Absent if empty.
     package var leftBehind: [String]?
-    /// What the statement about losses takes for granted. Absent if it already expects a loss in every partition.
+    /// The assumption on which the statement about data loss depends. Absent if loss is already expected in every
+    /// partition.
     package var assumption: String?
     package var advice: [AdviceDocument]?
 
-    /// `mustBeOff` as text. A name that has responded stands for the process with its previous data directory.
+    /// `mustBeOff` as text. If a process is responding under one of the names, the text refers to the earlier process,
+    /// which uses that node's previous data directory.
     package var processesToStop: String {
         mustBeOff.map { name in
             let isRunning: Bool = nodes.contains {
@@ -192,7 +197,8 @@ package struct AcknowledgedDocument: Codable, Hashable, Sendable {
     package init(acknowledged: [String]) { self.acknowledged = acknowledged }
 }
 
-/// The answer to `POST /nodes/{name}/drain` and the like: the intention is stored, the moves follow.
+/// The response to `POST /nodes/{name}/drain` and similar requests. The request has been stored, and the moves happen
+/// asynchronously.
 package struct AcceptedDocument: Codable, Hashable, Sendable {
     package var node: String
     /// `drain`, `undrain`, `remove`, `hand-over` or `compact`.
@@ -201,12 +207,12 @@ package struct AcceptedDocument: Codable, Hashable, Sendable {
     package init(node: String, accepted: String) { (self.node, self.accepted) = (node, accepted) }
 }
 
-/// `GET /nodes/{name}/dispensable`: whether the others have all that the node holds, and serve without it.
+/// `GET /nodes/{name}/dispensable`: whether the node's peers have all its data and can serve without it.
 package struct DispensableDocument: Codable, Hashable, Sendable {
     package var dispensable: Bool
-    /// Why not; absent when it is.
+    /// The reason that the node is still needed; absent if it is dispensable.
     package var reason: String?
 
-    /// - Parameter obstacle: why the node can't be spared.
+    /// - Parameter obstacle: the reason that the node is still needed.
     package init(obstacle: String?) { (dispensable, reason) = (obstacle == nil, obstacle) }
 }

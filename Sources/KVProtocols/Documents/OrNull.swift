@@ -1,4 +1,4 @@
-/// A member that the answer always has: it is `null` where there is no value, instead of being omitted.
+/// A field that is always present in a response. If it has no value, it is encoded as `null` instead of being omitted.
 @propertyWrapper
 package struct OrNull<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
     package var wrappedValue: Value?
@@ -17,7 +17,7 @@ package struct OrNull<Value: Codable & Hashable & Sendable>: Codable, Hashable, 
 }
 
 extension KeyedDecodingContainer {
-    /// Decodes a missing member as `null`. The compiler's synthesised code calls this overload instead of the general
+    /// Decodes a missing field as `null`. The compiler's synthesized code calls this overload instead of the general
     /// one.
     package func decode<Value>(_ type: OrNull<Value>.Type, forKey key: Key) throws -> OrNull<Value> {
         try decodeIfPresent(type, forKey: key) ?? OrNull(wrappedValue: nil)

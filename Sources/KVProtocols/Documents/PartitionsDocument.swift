@@ -18,22 +18,22 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var members: [String]
         /// The previous members while a move is in progress; `nil` (null) without one.
         @OrNull package var previous: [String]?
-        /// `nil` (null) while nobody leads.
+        /// `nil` (null) while the partition has no leader.
         @OrNull package var leader: String?
-        /// Whether the leader knows every key, under the newest membership.
+        /// Whether the leader knows the chosen record of every key, under the newest membership.
         package var synced: Bool
         /// Members known to lag behind.
         package var lagging: [String]
         /// Nodes whose replica is corrupt; they are also in `lagging`. Absent when there are none.
         package var quarantined: [String]?
         package var state: State
-        /// Absent while no keys are compared or copied.
+        /// Absent unless the leader is comparing or copying keys.
         package var progress: Progress?
-        /// How many members must store a write. Absent, like `readQuorum`, when both are a majority.
+        /// The number of members that must store a write. This and `readQuorum` are absent if both are majorities.
         package var writeQuorum: Int?
-        /// How many members must answer for a read, and for a write.
+        /// The number of members that must respond for a read, and also for a write.
         package var readQuorum: Int?
-        /// Whether reads and writes work. Older releases send none of these three.
+        /// Whether reads succeed; `writes` is the same for writes. Older releases omit both, and `redundancy`.
         package var reads: Bool?
         package var writes: Bool?
         package var redundancy: RedundancyDocument?
@@ -55,13 +55,13 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         }
     }
 
-    /// The progress of the leader's walk through a partition's keys. What is left is estimated, and so are all bytes.
+    /// The leader's progress in comparing and copying a partition's keys. `keysLeft` and all byte counts are estimates.
     package struct Progress: Codable, Hashable, Sendable {
         package var keys: UInt64
         package var keysLeft: UInt64
         package var bytes: UInt64
         package var bytesLeft: UInt64
-        /// Absent until there is a speed to judge by.
+        /// The estimated time remaining. Absent until a rate has been measured.
         package var msLeft: Int?
 
         package init(keys: UInt64, keysLeft: UInt64, bytes: UInt64, bytesLeft: UInt64, msLeft: Int?) {
@@ -77,16 +77,16 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         }
     }
 
-    /// Related moves.
+    /// A group of related moves.
     package struct Work: Codable, Hashable, Sendable {
         /// `repair`, `drain` or `rebalance`.
         package var kind: String
-        /// The node that loses its replicas; absent for `rebalance`.
+        /// The node whose replicas are being moved or rebuilt elsewhere; absent for `rebalance`.
         package var node: String?
         package var partitions: Int
         /// The number of partitions that have not moved yet.
         package var partitionsLeft: Int
-        /// Keys compared and copied so far, as far as leaders reported them, and their estimated bytes.
+        /// The keys that leaders have reported as compared and copied so far, and their estimated size in bytes.
         package var keys: UInt64
         package var bytes: UInt64
         package var runningMs: Int
@@ -113,7 +113,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
     package var summary: PartitionCountsDocument
     /// Oldest first.
     package var work: [Work]
-    /// Problems first, then in order of partition.
+    /// Partitions with problems come first, then the rest by number.
     package var partitions: [Partition]
 
     package init(summary: PartitionCountsDocument, work: [Work], partitions: [Partition]) {

@@ -4,9 +4,9 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     package var title: String?
     package var status: Int?
     package var detail: String?
-    /// A stable error code; absent in the problems of other servers.
+    /// A stable error code; absent if the response came from another kind of server.
     package var code: String?
-    /// The number of members that must have a write on disk, and of those known to have it.
+    /// The number of members that must have a write on disk, and the number that are known to have it.
     package var required: Int?
     package var acked: Int?
     /// The outcome of a write: `not_applied` or `unknown`.
@@ -20,7 +20,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
 }
 
 extension ProblemDocument {
-    /// The problem of one operation in a batch.
+    /// Extracts the error of one operation in a batch.
     package init(_ result: BatchResultsDocument.Result) {
         type = result.type
         title = result.title

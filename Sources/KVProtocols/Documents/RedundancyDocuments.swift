@@ -1,9 +1,9 @@
-// What a partition, or the weakest partition of a cluster, can do now and will survive.
+// The current redundancy and fault tolerance of a partition, or of a cluster's weakest partition.
 
 package struct RedundancyDocument: Codable, Hashable, Sendable {
-    /// The working replicas that are not known to lack a record.
+    /// The number of working replicas that are not known to lack a record.
     package var copies: Int
-    /// How many more nodes may fail, whichever they are, before reads or writes do.
+    /// The number of additional node failures, of any nodes, that reads and writes would survive.
     package var nodeFailures: Int
     /// The same for zones. Absent unless the nodes are in several.
     package var zoneFailures: Int?

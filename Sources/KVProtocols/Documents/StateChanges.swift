@@ -1,18 +1,18 @@
-/// The data of a `changes` event in `GET /stream?changes=true`: what is not as it was in the message before. Members
-/// that are absent have not changed.
+/// The data of a `changes` event in `GET /stream?changes=true`: the differences from the previous message. Absent
+/// fields have not changed.
 package struct StateChanges: Codable, Hashable, Sendable {
     package var health: HealthDocument?
     /// Nodes that are new or have changed.
     package var nodes: [NodeDocument]?
-    /// Names of nodes that are gone.
+    /// The names of the nodes that are no longer listed.
     package var removed: [String]?
     package var partitions: [PartitionsDocument.Partition]?
-    /// All current work.
+    /// All groups of moves in progress, not only those that changed.
     package var work: [PartitionsDocument.Work]?
 
     /// - Parameters:
-    ///   - old: without its times, like `new`.
-    ///   - whole: the same state as `new`, with its times.
+    ///   - old: the previous state. Like `new`, it must be the result of `withoutTimes`.
+    ///   - whole: the same state as `new`, including its times.
     package init(from old: StateDocument, to new: StateDocument, withTimes whole: StateDocument) {
         if old.health != new.health { health = whole.health }
         if old.work != new.work { work = whole.work }

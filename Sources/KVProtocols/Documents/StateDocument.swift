@@ -10,7 +10,7 @@ package struct StateDocument: Codable, Hashable, Sendable {
         (self.partitions, work) = (partitions.partitions, partitions.work)
     }
 
-    /// The same without what changes with the time and nothing else.
+    /// The state without the fields that change merely because time passes.
     package var withoutTimes: StateDocument {
         var state = self
         for index in nodes.indices { state.nodes[index].lastHeartbeatMsAgo = nil }

@@ -1,6 +1,6 @@
-/// The body of `POST /txn`: every comparison must hold for `then` to run, or else `else` does.
+/// The body of `POST /txn`. If all comparisons hold, `then` runs; otherwise `else` runs.
 package struct TransactionDocument: Codable, Hashable, Sendable {
-    /// A key, and one of the other members.
+    /// A condition on a key, given by one of `value`, `version`, `exists` and `absent`.
     package struct Comparison: Codable, Hashable, Sendable {
         package var key: String
         package var value: String?
@@ -42,10 +42,10 @@ package struct TransactionDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The answer of `POST /txn`.
+/// The response to `POST /txn`.
 package struct TransactedDocument: Codable, Hashable, Sendable {
     /// Whether all comparisons held, so that `then` ran.
     package var committed: Bool
-    /// Those of the list that ran, in the same order.
+    /// The results of the branch that ran, in the order of its operations.
     package var results: [BatchResultsDocument.Result]
 }

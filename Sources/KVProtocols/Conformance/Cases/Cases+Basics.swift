@@ -1,7 +1,7 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Each step checks one rule and relies only on the earlier ones, so that the first failure names its mistake.
+    /// Each step checks one rule and relies only on earlier steps, so that the first failure identifies the mistake.
     static let basicCases: [ConformanceCase] = [
         ConformanceCase("a key is written, read, replaced and deleted", body: checkOneKey),
         ConformanceCase("a scan begins, continues and ends where it should", body: checkScans),

@@ -1,9 +1,9 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Log-structured engines compact from some size on, and no short test sees what compaction loses. This writes 64
-    /// MiB over the same few keys. An engine that compacts later has an option for a lower threshold, with which it
-    /// should be tested, too.
+    /// Log-structured backends compact only above a size threshold, so a short test cannot detect data that compaction
+    /// loses. This case writes 64 MiB to the same few keys. A backend with a higher threshold should also be tested
+    /// with an option that lowers it.
     static let churnCases: [ConformanceCase] = [
         ConformanceCase("records that are replaced again and again are all there after the engine has tidied up") {
             store in

@@ -8,7 +8,7 @@ extension ConformanceSuite {
             let backend = store.backend
             let isDone = Atomic<Bool>(false)
             let applied = Atomic<UInt64>(1)
-            // Record n of a key has sequence n and a value made of n: a mix of two would not match its checksum.
+            // Record n of a key has sequence n and a value derived from n, so a mix of two records fails its checksum.
             @Sendable func batch(_ round: UInt64) -> [StorageOperation] {
                 keys.map { key in
                     let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: round)

@@ -38,7 +38,7 @@ extension ConformanceSuite {
     ]
 }
 
-/// Fills a store, closes it, truncates one file, and lets a worker test the engine's reaction.
+/// Fills a store, closes it and truncates one file. A worker then checks how the backend handles that.
 private struct CutOffFiles {
     let store: ConformanceStore
     private let scratch: ScratchFolder

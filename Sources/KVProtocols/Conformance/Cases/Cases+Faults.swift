@@ -20,8 +20,8 @@ extension ConformanceSuite {
 }
 
 extension ConformanceStore {
-    /// Runs a worker that isn't traced, in a folder of its own.
-    /// - Returns: its marks.
+    /// Runs a worker without tracing, in `folder` or else in a new directory.
+    /// - Returns: the worker's marks.
     @discardableResult
     func runWorker(_ kind: WorkerJob.Kind, in folder: String? = nil) throws -> [Mark] {
         guard let worker = suite.worker else { throw ConformanceSkip("no worker is configured") }

@@ -1,7 +1,7 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Keys that an engine might misinterpret: as a path, an escape, a hidden file, a statement, or the end.
+    /// Keys that a backend might misinterpret as a path, an escape, a hidden file, a statement or a terminator.
     static let hostileKeys: [String] = {
         let awkward = [
             ".", "..", "...", "/", "//", "/etc/passwd", "../../etc/passwd", "a/b", "a/", "/a", "./a", "a/../b",
@@ -73,7 +73,7 @@ extension ConformanceSuite {
         },
     ]
 
-    /// Checks that exactly `keys` are found by scans.
+    /// Checks that scans return exactly `keys`.
     static func expectKeys(_ keys: [Key], _ store: ConformanceStore) throws {
         for number in 0..<partitions {
             let partition = PartitionID(UInt16(number))

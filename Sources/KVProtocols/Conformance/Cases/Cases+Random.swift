@@ -17,7 +17,7 @@ extension ConformanceSuite {
             }
         },
         ConformanceCase("random calls get the answers that a reference in memory gives") { store in
-            // Each script opens a new store, which may be this one if it is outside the directory.
+            // Each script opens a new store. If the data is outside the directory, that may be this same store.
             try store.backend.close()
             let rounds = store.suite.isLong ? 200 : 6
             for round in 0..<UInt64(rounds) {
@@ -73,8 +73,8 @@ extension ConformanceSuite {
 }
 
 extension ConformanceSuite {
-    /// Runs a script on a new store. If the engine answers wrongly, the error contains the shortest failing script that
-    /// was found.
+    /// Runs a script on a new store. If the backend returns a wrong result, the error contains the shortest failing
+    /// script that was found.
     public func run(_ script: OperationScript) throws(ConformanceFailure) {
         do {
             if let failure = try script.failure(in: self) { throw explain(failure, script, "this script") }
@@ -85,7 +85,7 @@ extension ConformanceSuite {
         }
     }
 
-    /// The shortest failing script that was found, which may fail in a different way.
+    /// Returns the shortest failing script that can be found. It may fail in a different way than `script`.
     public func shrink(_ script: OperationScript) -> OperationScript {
         var shrinker = ScriptShrinker { candidate in
             // A store that can't even be opened proves nothing about the script.
@@ -99,7 +99,7 @@ extension ConformanceSuite {
     ) -> ConformanceFailure {
         let short = shrink(script)
         var message = failure.message
-        do { message = try short.failure(in: self)?.message ?? message } catch { /* The first message stays. */  }
+        do { message = try short.failure(in: self)?.message ?? message } catch { /* Keep the first message. */  }
         return ConformanceFailure("\(origin), shrunk to \(short.count) calls: \(message)\n\(short)")
     }
 }

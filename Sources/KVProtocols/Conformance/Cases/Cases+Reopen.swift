@@ -47,7 +47,7 @@ extension ConformanceSuite {
             try store.backend.destroy()
             try store.expect(FileTree.names(store.folder).contains(".kv-note"), "destroy removed a file of the node")
         },
-        // The registry's own marker may stay, because it is written before the engine opens.
+        // The registry's marker file may remain, because it is written before the backend opens.
         ConformanceCase("destroy leaves nothing behind") { store in
             for number in 0..<50 { try store.put(Key("k/\(number)"), number % 2 == 0 ? nil : [1]) }
             try store.put(Key(String(repeating: "/", count: 480)), [1])

@@ -1,7 +1,7 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Checks order and paging. The keys share a hash tag, and so a partition.
+    /// Checks scan order and paging. The keys share a hash tag, so they are in the same partition.
     static let scanCases: [ConformanceCase] = [
         ConformanceCase("a scan is in the order of key bytes") { store in
             let names = ["b", "a", "aa", "B", "~", "z", "é", "日本", "a b", "a%", "a/", "a-", "0", "10", "9"]

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Opens the state after a power cut, and checks it against the contract.
+/// Opens a store in the state that a power cut left, and checks it against the contract.
 struct CrashCheck {
     let factory: BackendFactory
     let options: [String: OptionValue]
@@ -23,13 +23,14 @@ struct CrashCheck {
         }
     }
 
-    /// - Throws: `ConformanceFailure` with the moment, the state after the power cut, and the error in it.
+    /// - Throws: a `ConformanceFailure` that describes the moment of the power cut, the resulting state and the
+    ///   violation.
     func check(_ state: CrashState, in folder: String) throws {
         do {
             try DiskImage(model: model).write(state, to: folder)
             let context = BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: options)
             var backend = try opened(context, "cannot be opened")
-            defer { do { try backend.close() } catch { /* What matters was said. */  } }
+            defer { do { try backend.close() } catch { /* The check already has its result. */  } }
             let found = try content(backend)
             let isAtomic = backend.capabilities.atomicBatches
             try compare(found, promise(at: state.moment), isAtomic: isAtomic, isAstray: !state.astray.isEmpty)
@@ -54,7 +55,7 @@ struct CrashCheck {
         try ReferenceState(reading: backend, keys: keys, names: Workload.names)
     }
 
-    /// The state that must be there, and the batch of which parts may be there, too.
+    /// The state that must have survived, and the interrupted batch, parts of which may have survived too.
     private func promise(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
         let begun = model.begun(at: moment)
         guard let shown = model.shown(at: moment) else {
@@ -65,7 +66,7 @@ struct CrashCheck {
         return (before, begun == nil ? nil : workload.secondLife)
     }
 
-    /// Checks that the state shown by a second life of the store is one that the first had stored.
+    /// Checks that the content that the second worker read after the kill is a state that the first worker had stored.
     func checkShown(isAtomic: Bool) throws {
         guard let moment = model.moments.first(where: { model.shown(at: $0) != nil }),
             let shown = model.shown(at: moment)
@@ -74,8 +75,8 @@ struct CrashCheck {
         try compare(found, promise(at: moment - 1), isAtomic: isAtomic, isAstray: false)
     }
 
-    /// - Parameter isAstray: names in one folder are present although earlier ones in another are lost; any part of a
-    ///   batch that is not atomic may be present then.
+    /// - Parameter isAstray: whether entries of one directory survived although earlier entries of another were lost.
+    ///   In that case, any subset of a non-atomic batch may be present.
     private func compare(
         _ found: ReferenceState, _ promise: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
         isAstray: Bool
@@ -96,7 +97,7 @@ struct CrashCheck {
                     + (isAtomic ? "in full" : "up to any of its operations") + ": \(closest)"))
     }
 
-    /// Checks that the store accepts writes, and keeps them and its previous content.
+    /// Checks that the store accepts a new batch, and that the batch and the previous content survive reopening.
     private func goOn(
         _ backend: inout any StorageBackend, _ context: BackendContext, from found: ReferenceState
     ) throws {
@@ -121,7 +122,7 @@ struct CrashCheck {
         ]
     }
 
-    // MARK: For a person
+    // MARK: Failure messages
 
     private func describe(_ state: CrashState) -> String {
         let batch = model.begun(at: state.moment).map { "during batch \($0)" }

@@ -1,21 +1,20 @@
-/// Which events of a trace a power cut can undo.
+/// Determines which events of a trace a power cut can undo.
 ///
-/// Writes covered by a barrier stay. Of the other writes, lengths and attributes, any combination may be lost, and a
-/// write may be present in part. Entries of folders keep their order, as on file systems with a journal: a prefix of
-/// them remains that includes at least those whose folder was synced.
+/// Writes that a barrier (sync) covers survive. Any combination of the other changes to content, lengths and attributes
+/// may be lost, and a write may be torn. Changes to directory entries keep their order, as on a journaling file system:
+/// a prefix of them survives, which includes at least those whose directory was synced.
 struct CrashModel {
     let trace: DiskTrace
-    /// The events that change entries of folders.
+    /// The indexes of the events that change directory entries.
     let names: [Int]
-    /// For each event the barrier that made it durable; `Int.max` when none did.
+    /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
     private let durableFrom: [Int]
-    /// For each moment how many of `names` no power cut can undo.
+    /// For each moment, how many of `names` are durable.
     private let firmNames: [Int]
-    /// For each moment the number of acknowledged batches, the batch being applied, and what was shown of them after a
-    /// kill.
+    /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `shown(at:)`.
     private let progress: [(acknowledged: Int, begun: Int?, shown: Int?)]
 
-    /// Moments lie between events: moment n comes before event n, the last one behind all.
+    /// A moment is a point between events. Moment n precedes event n, and the last moment follows all events.
     var moments: ClosedRange<Int> { 0...trace.events.count }
 
     init(_ trace: DiskTrace) {
@@ -55,10 +54,10 @@ struct CrashModel {
 
     func acknowledged(at moment: Int) -> Int { progress[moment].acknowledged }
     func begun(at moment: Int) -> Int? { progress[moment].begun }
-    /// The number of operations of the workload in the state that a second life of the store showed; `nil` before.
+    /// The number of workload operations that the second worker found after a kill; `nil` until it has reported that.
     func shown(at moment: Int) -> Int? { progress[moment].shown }
 
-    /// The possible numbers of surviving changes of entries: from the durable ones to all so far.
+    /// How many directory entry changes may survive: at least the durable ones, and at most all so far.
     func nameCounts(at moment: Int) -> ClosedRange<Int> {
         var low = 0
         var high = names.count
@@ -71,11 +70,11 @@ struct CrashModel {
 
     func isFirm(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
 
-    /// Those of the first `count` changes of entries that a power cut can undo, folder by folder.
+    /// Of the first `count` directory entry changes, those that a power cut can undo, grouped by directory.
     func unsyncedNames(_ count: Int, at moment: Int) -> [Set<Int>] {
         var folders: [DiskObject: Set<Int>] = [:]
         for index in names[..<count] where !isFirm(index, at: moment) {
-            // A rename counts for the folder of the new name.
+            // A rename belongs to its destination directory.
             if let folder = trace.events[index].folders.last { folders[folder, default: []].insert(index) }
         }
         return folders.sorted { $0.key < $1.key }.map(\.value)
@@ -84,14 +83,14 @@ struct CrashModel {
     /// Whether the barrier at `index` made anything durable, so that a power cut could undo more without it.
     func isEffective(barrier index: Int) -> Bool { durableFrom.contains(index) }
 
-    /// The folders and files below the store's after the first `count` changes of entries, by path, in an order in
-    /// which they can be created.
-    /// - Parameter astray: changes among these that are lost.
+    /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
+    /// in an order in which they can be created.
+    /// - Parameter astray: the changes among those that are lost.
     func tree(
         names count: Int, without astray: Set<Int> = []
     ) -> (folders: [String], files: [(path: String, file: DiskObject)]) {
         var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
-        // The object that each name meant to the process, even where the disk never recorded it.
+        // The entries as the process saw them, including those that never reached the disk.
         var meant = entries
         for index in names[..<count] {
             let isLeft = !astray.contains(index)
@@ -142,18 +141,18 @@ struct CrashModel {
 
 /// The state of the disk after one power cut.
 struct CrashState {
-    /// How much of an unsynced write is present.
+    /// The part of a torn write that survives.
     enum Tear: Hashable {
         case beginning, end
-        /// The write has extended the file, but left only zeros.
+        /// The write extended the file, but left only zeros.
         case hole
     }
 
     var moment: Int
-    /// The number of surviving changes of entries.
+    /// The number of directory entry changes that survive.
     var names: Int
-    /// Those among them that are lost nevertheless, since their folder was not synced: some file systems keep the order
-    /// of names only within a folder.
+    /// The changes among `names` that are lost nevertheless, because their directory was not synced. Some file systems
+    /// preserve the order of entry changes only within a directory.
     var astray: Set<Int> = []
     var lost: Set<Int> = []
     var torn: [Int: Tear] = [:]
@@ -168,7 +167,7 @@ struct CrashState {
         }
     }
 
-    /// The sectors of a write of which nothing survives.
+    /// The sectors of a torn write that are lost entirely.
     static func lostSectors(of count: Int, at offset: Int, _ tear: Tear) -> Range<Int> {
         let border = offset + (cut(offset, count) ?? 0)
         let end = (offset + max(count, 1) - 1) / 512 + 1
@@ -179,7 +178,8 @@ struct CrashState {
         }
     }
 
-    /// A border between sectors of 512 bytes near the middle of a write; `nil` when it lies within one sector.
+    /// The position within a write of a 512-byte sector boundary near its middle; `nil` if the write is within one
+    /// sector.
     static func cut(_ offset: Int, _ count: Int) -> Int? {
         let border = (offset + count / 2) / 512 * 512
         if border > offset { return border - offset }

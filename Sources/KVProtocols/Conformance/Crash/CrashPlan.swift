@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Chooses power cuts: at every moment of a trace first the likely ones, then others at random up to a limit.
+/// Chooses the power cuts to simulate at the moments of a trace: first the likely outcomes, then a random sample of the
+/// rest, up to a limit.
 struct CrashPlan {
     private let model: CrashModel
     private let bound: Int
@@ -8,19 +9,20 @@ struct CrashPlan {
     private let eventsAtMost: Int
     private let subsets: Int
     private let moments: [Int]
-    /// The first event after a kill, if there was one: earlier names may be lost out of order.
+    /// The first event after the kill, if there was one. Earlier directory entry changes may be lost out of order.
     private let kill: Int
     private var random: SplitMix64
-    /// Equal images with equal demands are one state.
+    /// Signatures for deduplication. States with the same disk image and the same required content are checked once.
     private var seen: Set<UInt64> = []
     private var likely: [CrashState] = []
     private var others: [CrashState] = []
 
-    /// - Parameter secondLife: the moments of a process that opened what a killed one left; unless given, all.
+    /// - Parameter secondLife: limits the power cuts to these moments, in which a second worker ran on the files of a
+    ///   killed one. By default, all moments are used.
     init(_ model: CrashModel, seed: UInt64, bound: Int, isLong: Bool, secondLife: ClosedRange<Int>? = nil) {
         self.model = model
         self.bound = bound
-        // The last moments come first, because they demand the most of equal images.
+        // Later moments come first: among equal disk images, they have the strictest requirements.
         moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
         kill = secondLife?.lowerBound ?? 0
         eventsAtMost = isLong ? 40 : 10
@@ -28,7 +30,7 @@ struct CrashPlan {
         random = SplitMix64(seed: seed)
     }
 
-    /// The states, simple ones first.
+    /// The states to check, simple ones first.
     mutating func states() -> [CrashState] {
         for moment in moments {
             for names in nameCounts(model.nameCounts(at: moment)) { add(moment, names) }
@@ -109,7 +111,8 @@ struct CrashPlan {
         return state
     }
 
-    /// All events, or a random selection with the newest one, which an engine most likely forgot to sync.
+    /// Returns all events, or a random sample that includes the newest, which a backend is most likely to have left
+    /// unsynced.
     private mutating func chosen(_ events: [Int]) -> [Int] {
         guard events.count > eventsAtMost else { return events }
         var result = Set([events[events.count - 1]])

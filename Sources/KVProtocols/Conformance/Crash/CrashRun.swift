@@ -42,7 +42,7 @@ struct CrashRun {
 }
 
 extension ConformanceSuite {
-    /// Records what happens in the folder, which exists.
+    /// Creates a recorder for the changes in an existing directory.
     func recorder(of folder: String) throws -> DiskRecorder {
         try DiskRecorder(folder: folder, rebuildable: rebuildableFiles)
     }
@@ -51,7 +51,7 @@ extension ConformanceSuite {
 /// Runs one worker from start to end under an observer.
 enum TracedRun {
     /// - Returns: the worker's marks.
-    /// - Throws: `ConformanceFailure` when the worker fails, or ends before it was finished.
+    /// - Throws: `ConformanceFailure` if the worker fails, or exits before finishing its job.
     @discardableResult
     static func run(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
@@ -60,14 +60,15 @@ enum TracedRun {
         return try WorkerOutcome.check(marks, end, lastWords)
     }
 
-    /// As `run`, but accepts any end of the worker.
+    /// Like `run`, but does not check how the worker exited.
     static func watch(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
     ) throws -> (marks: [Mark], end: WorkerEnd, lastWords: String) {
         guard let worker else { throw ConformanceSkip("no worker is configured") }
         let observer = Unchecked<any TraceObserver>(observer)
         let result = Unchecked<(marks: [Mark], end: WorkerEnd, lastWords: String)?>(nil)
-        // All calls of ptrace have to come from one thread, and its children are told apart from the caller's.
+        // All ptrace calls must come from one thread. A dedicated thread also keeps the worker apart from the caller's
+        // child processes.
         try Threads.run([
             {
                 let process = try WorkerProcess(worker, job, scratch: scratch)
@@ -79,14 +80,14 @@ enum TracedRun {
         return result
     }
 
-    /// `@unchecked Sendable`: one thread uses it while the other waits for that one's end.
+    /// Safe as `@unchecked Sendable`, because one thread uses it while the other waits for that thread to exit.
     private final class Unchecked<Value>: @unchecked Sendable {
         var value: Value
         init(_ value: Value) { self.value = value }
     }
 }
 
-/// Interprets the end of a worker.
+/// Interprets a worker's marks and exit status.
 enum WorkerOutcome {
     static func check(_ marks: [Mark], _ end: WorkerEnd, _ lastWords: String) throws -> [Mark] {
         for mark in marks {

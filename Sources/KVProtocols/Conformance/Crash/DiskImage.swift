@@ -1,11 +1,11 @@
 import CTrace
 import Glibc
 
-/// Creates the folder as a power cut left it.
+/// Recreates the store's directory as a power cut would have left it.
 struct DiskImage {
     let model: CrashModel
 
-    /// - Parameter folder: exists and is empty.
+    /// - Parameter folder: an existing, empty directory.
     func write(_ state: CrashState, to folder: String) throws {
         let tree = model.tree(names: state.names, without: state.astray)
         for path in tree.folders where mkdir("\(folder)/\(path)", 0o700) != 0 {

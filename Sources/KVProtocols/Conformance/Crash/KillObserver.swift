@@ -1,16 +1,16 @@
 import Glibc
 
-/// Kills a worker at one of its syncs: the next process that opens the files sees the unsynced data, which is on no
-/// disk.
+/// Kills a worker at one of its syncs. The next process that opens the files sees the unsynced data, although that data
+/// is not on disk.
 final class KillObserver: TraceObserver {
     let recorder: DiskRecorder
-    /// The sync at which to kill, by its number from 0; `nil` for none.
+    /// The zero-based number of the sync at which to kill the worker; `nil` to let it finish.
     private let target: Int?
     private var count = 0
     private var open: [pid_t: Int] = [:]
-    /// The threads in a call that may change files.
+    /// The threads that are inside a system call that may change files.
     private var changing: Set<pid_t> = []
-    /// The event of each sync in the trace.
+    /// Maps each sync's number to the index of its event in the trace.
     private(set) var events: [Int: Int] = [:]
     private(set) var hasKilled = false
     /// Whether the trace contains everything that the killed process did.
@@ -41,7 +41,7 @@ final class KillObserver: TraceObserver {
     func didLeave(_ call: SystemCall, result: Int64) {
         changing.remove(call.thread)
         let new = recorder.record(call, result: result)
-        // A write that syncs is two events: the sync is the last one.
+        // A synchronous write produces two events, and the sync is the second.
         if let number = open.removeValue(forKey: call.thread), !new.isEmpty { events[number] = new.endIndex - 1 }
     }
 

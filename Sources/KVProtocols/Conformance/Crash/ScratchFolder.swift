@@ -1,7 +1,7 @@
 import Glibc
 import KVProtocols
 
-/// A temporary folder that is removed with this object.
+/// A temporary directory that is removed when this object is released.
 final class ScratchFolder {
     let path: String
 
@@ -15,7 +15,7 @@ final class ScratchFolder {
 
     deinit { FileTree.remove(path) }
 
-    /// An empty folder in this one.
+    /// Creates an empty subdirectory, replacing any existing one.
     func empty(_ name: String) throws -> String {
         let folder = "\(path)/\(name)"
         FileTree.remove(folder)
@@ -25,8 +25,8 @@ final class ScratchFolder {
         return folder
     }
 
-    /// Uses a folder in memory where the system has one and the engine works there, for data that needn't survive
-    /// anything; otherwise the suite's folder.
+    /// Creates a scratch directory for data that need not be durable. It is in `/dev/shm` if that is available and the
+    /// backend works there, and otherwise in the suite's temporary directory.
     static func inMemory(for suite: ConformanceSuite) throws -> ScratchFolder {
         if access("/dev/shm", W_OK) == 0 {
             let folder = try ScratchFolder(in: "/dev/shm")
@@ -38,7 +38,7 @@ final class ScratchFolder {
                 try backend.close()
                 return folder
             } catch {
-                // It needs a file system of another kind.
+                // The backend needs another kind of file system.
             }
         }
         return try ScratchFolder(in: suite.temporaryFolder)

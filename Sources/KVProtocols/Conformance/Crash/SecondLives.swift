@@ -1,10 +1,9 @@
 import KVProtocols
 
-/// Kills a worker before a sync reaches the disk, lets another one open the files of the first, and then cuts the
-/// power.
+/// Kills a worker before a sync reaches the disk, lets a second worker open its files, and then simulates a power cut.
 ///
-/// The second worker sees everything that the first one wrote, because the kernel still has it; the disk may have none
-/// of it. All that the second one shows or acknowledges must survive nevertheless.
+/// The second worker sees everything that the first one wrote, because it is in the page cache, although none of it may
+/// be on disk. Everything that the second worker reads or acknowledges must survive nevertheless.
 struct SecondLives {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
@@ -64,7 +63,7 @@ struct SecondLives {
     /// - Returns: whether there was anything to check.
     private func check(_ point: FaultPoint) throws -> Bool {
         let observer = try firstLife(killedAt: point.number)
-        // The engine's threads may run in a different order this time.
+        // The backend's threads may run in a different order this time.
         guard observer.hasKilled, observer.isComplete else { return false }
         let recorder = observer.recorder
         let kill = recorder.trace.events.count

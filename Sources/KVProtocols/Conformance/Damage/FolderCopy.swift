@@ -2,7 +2,7 @@ import CTrace
 import Glibc
 
 extension FileTree {
-    /// Copies the content of a folder into an empty one: files, folders and extended attributes.
+    /// Copies the contents of a directory into an empty one: files, subdirectories and extended attributes.
     static func copy(_ source: String, to target: String) throws {
         for name in names(source) {
             let (from, to) = ("\(source)/\(name)", "\(target)/\(name)")

@@ -1,11 +1,12 @@
 import Glibc
 public import KVProtocols
 
-/// Changes bytes behind an engine's back, in files that contain a value unencoded.
+/// Corrupts stored values by editing a backend's files directly. The files must contain the value unencoded.
 public enum StoredBytes {
-    /// Flips one bit in the middle of every occurrence of `value` in the files below `folder`, because engines may keep
-    /// older copies of a page. The suite uses it to damage records unless given another function.
-    /// - Throws: `ConformanceSkip` when the value does not occur, for instance because the engine compresses.
+    /// Flips one bit in the middle of every occurrence of `value` in the files below `folder`. It changes all
+    /// occurrences because a backend may keep older copies of a page. This is the suite's default way to corrupt a
+    /// record.
+    /// - Throws: `ConformanceSkip` if the value does not occur, for example because the backend compresses it.
     @Sendable
     public static func flipBit(_ folder: String, _ key: Key, _ value: [UInt8]) throws {
         let places = find(value, below: folder)
@@ -15,8 +16,8 @@ public enum StoredBytes {
         }
     }
 
-    /// Puts each of two values of the same length where the other one was.
-    /// - Throws: `ConformanceSkip` when one isn't found.
+    /// Swaps two stored values of the same length.
+    /// - Throws: `ConformanceSkip` if either value is not found.
     static func swap(_ folder: String, _ first: [UInt8], _ second: [UInt8]) throws {
         precondition(first.count == second.count)
         let (firsts, seconds) = (find(first, below: folder), find(second, below: folder))

@@ -2,21 +2,21 @@ import CTrace
 import Glibc
 import KVProtocols
 
-/// A kind of failure of a disk or a kernel, and the calls that it affects.
+/// A kind of disk or kernel failure, and the system calls that it affects.
 enum FaultKind: String, CaseIterable {
-    /// There is no space: calls that need some fail from one on until the engine has given up.
+    /// The disk is full: starting at one call, all calls that need space fail until the backend gives up.
     case full
-    /// As `full`, but half of the first write still fits.
+    /// Like `full`, but half of the first write succeeds.
     case cutShort
-    /// There is no space for one call, but for the next there is.
+    /// One call fails for lack of space, and the next succeeds.
     case fullOnce
     /// A sync that would have made something durable fails once.
     case failedSync
-    /// One call that opens a file finds no free descriptor.
+    /// One call that opens a file fails for lack of file descriptors.
     case descriptors
-    /// One call that reads, or lists a folder, fails.
+    /// One call that reads a file or lists a directory fails.
     case failedRead
-    /// One call that removes a file or folder fails.
+    /// One call that removes a file or directory fails.
     case failedRemoval
 
     var code: Int32 {
@@ -27,7 +27,7 @@ enum FaultKind: String, CaseIterable {
         }
     }
 
-    /// The codes with which an engine may refuse a batch after this fault.
+    /// The error codes with which a backend may reject a batch after this fault.
     var allowedCodes: [String] {
         switch self {
         case .full, .cutShort, .fullOnce: ["full", "poisoned"]
@@ -39,15 +39,16 @@ enum FaultKind: String, CaseIterable {
     }
 }
 
-/// The place of a call that failed, or could be made to fail.
+/// A system call into which a fault was, or can be, injected.
 struct FaultPoint {
-    /// The number of the call among those of its kind, from 0.
+    /// The zero-based number of the call among those that this kind of fault affects.
     var number: Int
-    /// The worker's activity, by its last mark.
+    /// The worker's current step, as given by its last mark.
     var phase: Mark
     var what: String
 
-    /// The property that distinguishes rare calls from frequent ones: the call, the folder, and the end of the name.
+    /// A key that groups similar calls, to distinguish rare calls from frequent ones. It consists of the system call,
+    /// the directory and the suffix of the file name.
     var likeness: String {
         let parts = what.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last ?? ""
@@ -55,7 +56,7 @@ struct FaultPoint {
         return (what.split(separator: " ").prefix(1) + parts.dropLast() + [end.prefix(12)]).joined(separator: "/")
     }
 
-    /// Chooses at most `bound` points at random, some of each kind.
+    /// Chooses at most `bound` points at random, spread over the groups of similar calls.
     static func some(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
         guard points.count > bound else { return points }
         var random = SplitMix64(seed: seed)
@@ -72,15 +73,15 @@ struct FaultPoint {
     }
 }
 
-/// Counts the calls of one kind that a worker makes below its folder, and makes chosen ones fail.
+/// Counts a worker's system calls in its directory that one kind of fault affects, and makes selected calls fail.
 final class FaultObserver: TraceObserver {
     let recorder: DiskRecorder
     private let kind: FaultKind
-    /// The number of the call to fail; `nil`: none.
+    /// The number of the call to fail; `nil` to inject no fault.
     private let target: Int?
     /// All calls that could be made to fail.
     private(set) var points: [FaultPoint] = []
-    /// The event of each sync in the trace.
+    /// Maps each sync's number to the index of its event in the trace.
     private(set) var syncEvents: [Int: Int] = [:]
     private(set) var struck: FaultPoint?
     private var open: [pid_t: Int] = [:]
@@ -101,7 +102,8 @@ final class FaultObserver: TraceObserver {
         if isStriking { return .fail(kind.code) }
         guard point.number == target else { return .none }
         struck = point
-        // Data of such a write is visible but on no disk, as when the medium fails after the kernel has copied it.
+        // The data of a failed synchronous write is visible but not on disk, as when the device fails after the kernel
+        // has copied it.
         if kind == .failedSync, recorder.isSync(call) == true { return .failBehind(kind.code) }
         isStriking = kind == .full || kind == .cutShort
         if kind == .cutShort, call.kind == .write || call.kind == .pwrite, call.integer(2) > 1 {
@@ -112,9 +114,9 @@ final class FaultObserver: TraceObserver {
 
     func didLeave(_ call: SystemCall, result: Int64) {
         let new = recorder.record(call, result: result)
-        // A write that syncs is two events: the sync is the last one.
+        // A synchronous write produces two events, and the sync is the second.
         if let point = open.removeValue(forKey: call.thread), !new.isEmpty { syncEvents[point] = new.endIndex - 1 }
-        // The engine has given up, or succeeded: there is space again.
+        // Once the backend has given up or succeeded, the disk has space again.
         if isStriking, case .mark(let mark)? = new.last {
             switch mark {
             case .refused, .acknowledged, .opened, .closed, .read: isStriking = false
@@ -123,7 +125,7 @@ final class FaultObserver: TraceObserver {
         }
     }
 
-    /// The worker's activity, if faults are wanted in it: not while it examines the effect of a fault.
+    /// The worker's current step, or `nil` if no fault may be injected, as while it checks the effect of a fault.
     private var phase: Mark? {
         for event in recorder.trace.events.reversed() {
             guard case .mark(let mark) = event else { continue }
@@ -137,8 +139,8 @@ final class FaultObserver: TraceObserver {
         return nil
     }
 
-    /// The file that a call concerns, without the parts that differ between records: frequent kinds of calls are made
-    /// to fail less often than rare ones.
+    /// The file that a call affects. `FaultPoint.likeness` drops the parts that differ between records, so that
+    /// frequent kinds of calls are failed less often than rare ones.
     private func file(_ call: SystemCall) -> String {
         let place: (folder: DiskObject, name: String)?
         switch call.kind {
@@ -152,7 +154,7 @@ final class FaultObserver: TraceObserver {
     }
 
     private func isConcerned(_ call: SystemCall) -> Bool {
-        // After a write that was cut short, any call that needs space fails.
+        // After a short write, every call that needs space fails.
         let kind = kind == .fullOnce || kind == .cutShort && isStriking ? .full : kind
         switch (kind, call.kind) {
         case (.full, .write), (.full, .pwrite), (.full, .writev), (.full, .pwritev), (.full, .pwritev2),
@@ -165,7 +167,7 @@ final class FaultObserver: TraceObserver {
             return recorder.isBelowFolder(call, path: 0)
         case (.full, .mkdirat), (.full, .renameat), (.full, .renameat2), (.full, .linkat):
             return recorder.isBelowFolder(call, path: 1, from: 0)
-        // sync() has no result.
+        // `sync()` cannot return an error.
         case (.failedSync, let name) where name != .sync: return recorder.isSync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):

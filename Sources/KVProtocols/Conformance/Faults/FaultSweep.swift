@@ -1,7 +1,7 @@
 import CTrace
 import KVProtocols
 
-/// Runs a worker once without faults, to see which calls there are, and then again and again with one fault each.
+/// Runs a worker once without faults to list its system calls, and then repeatedly with one fault per run.
 struct FaultSweep {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
@@ -30,11 +30,11 @@ struct FaultSweep {
         guard struck > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
     }
 
-    /// The calls that should fail: all if there is time, otherwise some of each likeness.
+    /// The calls to fail: all if they are within the limit, and otherwise a sample from each group of similar calls.
     private func chosen(_ observer: FaultObserver) -> [FaultPoint] {
         var points = observer.points
         if kind == .failedSync {
-            // A sync that had nothing to do may fail unnoticed.
+            // A backend need not report the failure of a sync that had nothing to make durable.
             let model = CrashModel(observer.recorder.trace)
             points = points.filter { observer.syncEvents[$0.number].map { model.isEffective(barrier: $0) } ?? false }
         }
@@ -63,7 +63,7 @@ struct FaultSweep {
     /// - Returns: whether the fault occurred.
     private func judge(_ target: FaultPoint) throws -> Bool {
         let (observer, marks) = try play(target: target.number)
-        // The engine's threads may run in a different order this time.
+        // The backend's threads may run in a different order this time.
         guard let struck = observer.struck else { return false }
         store.figures.faults += 1
         guard case .begin(let batch) = struck.phase else { return true }

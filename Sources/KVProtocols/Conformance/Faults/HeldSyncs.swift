@@ -1,14 +1,14 @@
 import Glibc
 import KVProtocols
 
-/// Lets each sync of a batch begin only after a whole round of reads has run while the sync was due. If reads wait for
-/// the disk, neither makes progress; only the worker's own timeout reveals that.
+/// Holds each sync of a batch until a complete round of reads has run. If reads wait for the sync, both threads block,
+/// which only the worker's own timeout detects.
 final class HoldObserver: TraceObserver {
     private let recorder: DiskRecorder
     private(set) var holds = false
     private var isApplying = false
     private var isRoundNew = false
-    /// Whether a thread of the worker has failed, so that the other one must no longer be held.
+    /// Whether one of the worker's threads has failed, in which case the other must be released.
     private var hasFailed = false
     /// The number of calls that were held.
     private(set) var count = 0

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// A step of a script: one call of the engine, or closing and opening it.
+/// One step of a script: a call to the backend, or closing and reopening it.
 public enum ScriptStep: Hashable, Sendable {
     case apply([StorageOperation])
     case read(Key)
@@ -11,24 +11,24 @@ public enum ScriptStep: Hashable, Sendable {
     case reopen
 }
 
-/// A list of calls that an engine must answer like a reference in memory. It is generated from a seed, written and read
-/// as text, and shrunk when it fails.
+/// A list of calls for which a backend must return the same results as an in-memory reference. A script can be
+/// generated from a seed, converted to and from text, and shrunk when it fails.
 public struct OperationScript: Hashable, Sendable {
     public var steps: [ScriptStep]
 
     public init(_ steps: [ScriptStep]) { self.steps = steps }
 
-    /// Generates a script that is the same for the same seed on every machine.
+    /// Generates a random script. The same seed produces the same script on every machine.
     /// - Parameters:
     ///   - seed: selects the script.
     ///   - count: the number of steps.
-    ///   - keyCount: few keys make many overwrites.
+    ///   - keyCount: the number of keys. Fewer keys cause more overwrites.
     public static func random(seed: UInt64, steps count: Int, keyCount: Int = 12) -> OperationScript {
         var maker = ScriptMaker(seed: seed, keyCount: keyCount)
         return OperationScript((0..<count).map { _ in maker.nextStep() })
     }
 
-    /// The number of calls, each operation of a batch counted.
+    /// The number of calls, counting each operation of a batch separately.
     public var count: Int {
         steps.reduce(0) { total, step in
             if case .apply(let batch) = step { total + max(1, batch.count) } else { total + 1 }
@@ -36,8 +36,8 @@ public struct OperationScript: Hashable, Sendable {
     }
 
     /// Runs the script on a new store.
-    /// - Returns: the engine's error, if there was one.
-    /// - Throws: when no store can be opened at all.
+    /// - Returns: the backend's failure, if any.
+    /// - Throws: if the store cannot be opened.
     func failure(in suite: ConformanceSuite) throws -> ConformanceFailure? {
         let store = try ConformanceStore(suite)
         defer { store.discard() }
@@ -154,7 +154,7 @@ private struct ScriptMaker {
     }
 
     private mutating func record(_ key: Key, _ value: [UInt8]?) -> Record {
-        // A few versions are older than their predecessors, because versions are not compared.
+        // Some versions are older than their predecessors, because a backend must not compare versions.
         sequence += 1
         let counter = random.below(6) == 0 ? 0 : sequence
         return Record(

@@ -74,7 +74,7 @@ enum OperationText {
         }
     }
 
-    // MARK: Reading
+    // MARK: Parsing
 
     static func key(_ text: Substring) -> Key? {
         guard text.count >= 2, text.first == "\"", text.last == "\"" else { return nil }
@@ -92,7 +92,7 @@ enum OperationText {
         return Key(unchecked: bytes)
     }
 
-    /// Bytes, or nothing for `-`; `nil` when it is neither.
+    /// Parses a value. Returns `.some(nil)` for `-`, and `nil` if the text is invalid.
     static func bytes(_ text: Substring) -> [UInt8]?? {
         if text == "-" { return .some(nil) }
         if text == "empty" { return [] }
@@ -171,8 +171,8 @@ extension OperationScript: CustomStringConvertible {
     /// One line for each step and each operation.
     public var description: String { steps.map { OperationText.text($0) }.joined(separator: "\n") }
 
-    /// Reads what `description` wrote; empty lines and those that begin with `#` are skipped.
-    /// - Throws: `ConformanceFailure` with the line that can't be understood.
+    /// Parses the format of `description`. Skips empty lines and lines that begin with `#`.
+    /// - Throws: `ConformanceFailure` with the line that cannot be parsed.
     public init(_ text: String) throws(ConformanceFailure) {
         steps = []
         for line in text.split(separator: "\n") {

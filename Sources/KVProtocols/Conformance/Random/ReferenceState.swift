@@ -1,9 +1,9 @@
 import KVProtocols
 
-/// The required content of an engine after operations in order: the contract in its simplest form.
+/// An in-memory model of the backend contract: the content that a backend must have after a sequence of operations.
 struct ReferenceState: Equatable {
     var records: [Key: Record] = [:]
-    /// A scope without names is not listed.
+    /// Scopes without metadata are omitted.
     var metadata: [MetadataScope: [String: [UInt8]]] = [:]
 
     mutating func apply(_ operation: StorageOperation) {
@@ -24,7 +24,7 @@ struct ReferenceState: Equatable {
         for operation in batch { apply(operation) }
     }
 
-    /// The first difference, for a person; `nil` when there is none.
+    /// Describes the first difference; `nil` if there is none.
     func difference(from wanted: ReferenceState) -> String? {
         for key in Set(records.keys).union(wanted.records.keys).sorted() where records[key] != wanted.records[key] {
             let found = ReferenceState.text(records[key])
@@ -44,7 +44,7 @@ struct ReferenceState: Equatable {
         return nil
     }
 
-    /// Whether each key and name has its content from one of the states.
+    /// Whether every record and metadata value matches at least one of `states`, not necessarily the same one.
     func isMixture(of states: [ReferenceState]) -> Bool {
         let keys = states.reduce(into: Set(records.keys)) { $0.formUnion($1.records.keys) }
         let scopes = states.reduce(into: Set(metadata.keys)) { $0.formUnion($1.metadata.keys) }
@@ -62,13 +62,13 @@ struct ReferenceState: Equatable {
         return "version \(record.version) with \(value.count) bytes"
     }
 
-    // MARK: Reading an engine
+    // MARK: Reading a backend
 
-    /// Reads the whole content of the engine, each record in every possible way, and compares the results.
+    /// Reads the backend's entire content. Reads each record in every possible way, and compares the results.
     /// - Parameters:
-    ///   - keys: read one by one, even if scans don't list them.
-    ///   - names: names of metadata that may exist in any scope.
-    /// - Throws: `ConformanceFailure` when two results differ; the engine's errors.
+    ///   - keys: keys to read individually, even if scans do not return them.
+    ///   - names: the metadata names that may exist in any scope.
+    /// - Throws: `ConformanceFailure` if two results differ, or the backend's error.
     init(reading backend: any StorageBackend, keys: [Key], names: [String]) throws {
         for number in 0..<ConformanceSuite.partitions {
             let partition = PartitionID(UInt16(number))

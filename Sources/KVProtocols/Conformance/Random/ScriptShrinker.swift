@@ -14,7 +14,7 @@ struct ScriptShrinker {
         runsLeft = runs
     }
 
-    /// A script that fails, no longer than `script`, which must fail.
+    /// Returns a failing script that is at most as long as `script`, which must itself fail.
     mutating func shrink(_ script: OperationScript) -> OperationScript {
         var best = script
         while runsLeft > 0 {
@@ -43,7 +43,7 @@ struct ScriptShrinker {
         return fails(script)
     }
 
-    /// Removes parts, large ones first, then smaller and smaller ones.
+    /// Removes chunks of decreasing size as long as the script still fails.
     private mutating func reduce<Element>(
         _ elements: [Element], _ script: ([Element]) -> OperationScript
     ) -> [Element] {
@@ -66,7 +66,7 @@ struct ScriptShrinker {
         }
     }
 
-    // MARK: Simpler words
+    // MARK: Simplifying keys, values and requests
 
     /// Gives keys short names, if the script still fails with them.
     private mutating func simplifyKeys(_ script: inout OperationScript) {
@@ -101,7 +101,7 @@ struct ScriptShrinker {
                 batch.map { operation in
                     switch operation {
                     case .put(_, old, let record):
-                        // Intact records stay intact, and damaged ones stay damaged.
+                        // Intact records stay intact, and corrupt records stay corrupt.
                         var renamed = Record(
                             key: new, version: record.version, value: record.value, expiresAt: record.expiresAt)
                         if !record.isIntact(for: old) { renamed.checksum ^= 1 }

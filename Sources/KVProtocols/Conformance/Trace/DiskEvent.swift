@@ -1,18 +1,19 @@
-/// A file or folder of the traced process, by the order of appearance; 0 is the store's folder.
+/// Identifies a file or directory of the traced process. They are numbered in order of appearance, and 0 is the store's
+/// directory.
 typealias DiskObject = Int
 
-/// One thing that a traced process did to the files below its folder.
+/// One change that a traced process made to the files in its directory.
 enum DiskChange {
     case write(DiskObject, offset: Int, bytes: [UInt8])
     case resize(DiskObject, length: Int)
-    /// Zeroes from `offset` on; beyond the end only where `extends`.
+    /// Zeroes `count` bytes at `offset`. The file grows only if `extends` is set.
     case zero(DiskObject, offset: Int, count: Int, extends: Bool)
     /// `nil` removes the extended attribute.
     case attribute(DiskObject, name: String, bytes: [UInt8]?)
     case create(in: DiskObject, name: String, DiskObject, isFolder: Bool)
     case link(in: DiskObject, name: String, DiskObject)
     case rename(from: DiskObject, name: String, to: DiskObject, newName: String)
-    /// Both objects have the other's name from then on.
+    /// Swaps the names of two files or directories.
     case exchange(in: DiskObject, name: String, with: DiskObject, otherName: String)
     case remove(in: DiskObject, name: String)
     /// Makes events before `covers` durable.
@@ -27,7 +28,7 @@ enum DiskChange {
         }
     }
 
-    /// The folders whose entries the change affects.
+    /// The directories whose entries the change affects.
     var folders: [DiskObject] {
         switch self {
         case .create(let folder, _, _, _), .link(let folder, _, _), .remove(let folder, _): [folder]
@@ -39,15 +40,15 @@ enum DiskChange {
 
 /// The data that a call makes durable before it returns.
 enum DiskBarrier {
-    /// Content and length of a file; with `attributes` also those.
+    /// A file's content and length, and its extended attributes if `attributes` is set.
     case file(DiskObject, attributes: Bool)
-    /// The entries of a folder.
+    /// The entries of a directory.
     case folder(DiskObject)
     case everything
-    /// One write through a descriptor that syncs.
+    /// One synchronous write, as with `O_DSYNC`.
     case event(Int)
 
-    /// Whether the barrier makes this change durable. Syncing a file doesn't cover the entries that name it.
+    /// Whether the barrier makes this change durable. Syncing a file does not cover its directory entries.
     func covers(_ change: DiskChange, at index: Int) -> Bool {
         switch self {
         case .everything: true
@@ -62,12 +63,13 @@ enum DiskBarrier {
 /// All changes of a traced process, in the order in which the calls returned.
 struct DiskTrace {
     var events: [DiskChange] = []
-    /// The last path of each object below the store's folder.
+    /// The latest path of each object, relative to the store's directory.
     var paths: [DiskObject: String] = [0: "."]
-    /// Why the trace is incomplete, if it is: a mapped file, or an unknown call.
+    /// The reasons that the trace is incomplete, such as a memory-mapped file or an unsupported call. Empty if it is
+    /// complete.
     var gaps: [String] = []
 
-    /// The event in a few words.
+    /// A short description of the event.
     func describe(_ index: Int) -> String {
         func path(_ object: DiskObject) -> String { paths[object] ?? "file \(object)" }
         return switch events[index] {

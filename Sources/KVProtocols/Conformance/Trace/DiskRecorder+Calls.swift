@@ -75,7 +75,8 @@ extension DiskRecorder {
         }
         guard let file = object(call, 0) else { return }
         if call.kind == .ftruncate { return append(.resize(file, length: call.integer(1))) }
-        // Mode: 1 keeps the length, 2 makes a hole, 0x10 writes zeroes, others move content.
+        // The mode bits are `FALLOC_FL_KEEP_SIZE` (1), `FALLOC_FL_PUNCH_HOLE` (2) and `FALLOC_FL_ZERO_RANGE` (0x10).
+        // Other modes move content.
         let mode = call.integer(1)
         guard mode & ~0x13 == 0 else { return gap("fallocate with mode \(mode) cannot be traced") }
         if mode & 0x12 != 0 {
@@ -104,7 +105,8 @@ extension DiskRecorder {
         appendSync(isFolder ? .folder(object) : .file(object, attributes: call.kind == .fsync), call)
     }
 
-    /// Whether the call makes something below the folder durable, and if so, whether it also writes.
+    /// Returns `nil` if the call syncs nothing in the store's directory, `true` for a synchronous write, and `false`
+    /// for a plain sync.
     func isSync(_ call: SystemCall) -> Bool? {
         switch call.kind {
         case .sync: return false
@@ -118,7 +120,7 @@ extension DiskRecorder {
         }
     }
 
-    // MARK: Names
+    // MARK: Directory entries
 
     private func recordOpen(_ call: SystemCall, _ descriptor: Int32) {
         let hasFolder = call.kind == .openat || call.kind == .openat2
@@ -175,7 +177,7 @@ extension DiskRecorder {
         appendNew(place.folder, place.name, isFolder: true, at: path)
     }
 
-    // MARK: The rest
+    // MARK: Other calls
 
     private func recordUnusual(_ call: SystemCall) {
         switch call.kind {

@@ -1,7 +1,7 @@
 import CTrace
 import Glibc
 
-/// Turns the system calls of a worker into a `DiskTrace` of the files below one folder.
+/// Converts a worker's system calls into a `DiskTrace` of the files in one directory.
 final class DiskRecorder: TraceObserver {
     private struct Identity: Hashable {
         var device: UInt64
@@ -9,11 +9,11 @@ final class DiskRecorder: TraceObserver {
     }
 
     private(set) var trace = DiskTrace()
-    /// While this is set nothing becomes durable, because the process is killed before its sync takes effect.
+    /// While this is set, syncs are not recorded, because the process is killed before they take effect.
     var ignoresSyncs = false
-    /// Files that are mapped for writing and may be lost completely.
+    /// The name suffixes of files that are mapped for writing and may be lost completely.
     private let rebuildable: [String]
-    /// Objects by file number. A number is reused after its file was removed, so the newest object counts.
+    /// Objects by inode. An inode is reused after its file is removed, so each maps to its newest object.
     private var objects: [Identity: DiskObject] = [:]
     private var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
     private var started: [pid_t: Int] = [:]
@@ -31,7 +31,7 @@ final class DiskRecorder: TraceObserver {
         return .none
     }
 
-    // MARK: What is meant
+    // MARK: Resolving arguments
 
     private static func identity(_ path: String, followingLinks: Bool = true) -> Identity? {
         var status = stat()
@@ -39,12 +39,13 @@ final class DiskRecorder: TraceObserver {
         return code == 0 ? Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino)) : nil
     }
 
-    /// The object behind the descriptor, if it is below the folder.
+    /// The object that a descriptor argument refers to, if it is in the store's directory.
     func object(_ call: SystemCall, _ index: Int) -> DiskObject? {
         DiskRecorder.identity(Tracee(thread: call.thread).path(of: call.descriptor(index))).flatMap { objects[$0] }
     }
 
-    /// The folder of a path argument, if it is the store's or below it, and the last component.
+    /// Splits a path argument into its parent directory and its last component. Returns `nil` if the parent is not the
+    /// store's directory or one below it.
     func place(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (folder: DiskObject, name: String)? {
         let tracee = Tracee(thread: call.thread)
         var path = tracee.text(at: call.arguments[index])
@@ -57,7 +58,7 @@ final class DiskRecorder: TraceObserver {
         return objects[identity].map { ($0, name) }
     }
 
-    /// The object behind a path argument that is not a new name.
+    /// The existing object that a path argument refers to.
     func existing(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObject? {
         place(call, path: index, from: base).flatMap { entries[$0.folder]?[$0.name] }
     }
@@ -70,7 +71,7 @@ final class DiskRecorder: TraceObserver {
         folder == 0 ? name : "\(trace.paths[folder] ?? "?")/\(name)"
     }
 
-    // MARK: What was done
+    // MARK: Recording changes
 
     func gap(_ reason: String) {
         if !trace.gaps.contains(reason) { trace.gaps.append(reason) }
@@ -83,7 +84,7 @@ final class DiskRecorder: TraceObserver {
         append(.sync(barrier, covers: started[call.thread] ?? trace.events.count))
     }
 
-    /// A file or folder that didn't exist before.
+    /// Records the creation of a file or directory.
     func appendNew(_ folder: DiskObject, _ name: String, isFolder: Bool, at path: String) {
         guard let identity = DiskRecorder.identity(path, followingLinks: !isFolder) else {
             return gap("a new file disappeared before it could be inspected")

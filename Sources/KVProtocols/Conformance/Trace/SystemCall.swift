@@ -1,6 +1,6 @@
 import CTrace
 
-/// The effect of a system call on files; all calls without one are `other`.
+/// The system calls that concern files. All other calls are `other`.
 enum CallKind: Int32 {
     case other = 0
     case open, openat, openat2, creat
@@ -26,25 +26,25 @@ struct SystemCall {
     func integer(_ index: Int) -> Int { Int(truncatingIfNeeded: arguments[index]) }
 }
 
-/// The outcome that an observer chooses for a system call that begins.
+/// An observer's decision about a system call that is about to run.
 enum Intervention: Equatable {
     case none
-    /// The call is not executed and returns this error number.
+    /// The call is skipped, and returns this `errno`.
     case fail(Int32)
-    /// The call is executed and returns this error number.
+    /// The call is executed, but returns this `errno`.
     case failBehind(Int32)
     /// The call writes at most this number of bytes.
     case shorten(Int)
-    /// The whole process ends before the call, or right after it.
+    /// The process is killed before the call (`kill`), or right after it (`killBehind`).
     case kill, killBehind
-    /// The thread stops until no thread is held any more.
+    /// The thread is paused until `TraceObserver.holds` is `false`.
     case hold
 }
 
 /// Observes the system calls of a traced process. Called on the tracer's thread.
 protocol TraceObserver: AnyObject {
     func willEnter(_ call: SystemCall) -> Intervention
-    /// - Parameter result: as the kernel returned it, with negative error numbers.
+    /// - Parameter result: the kernel's return value, which is a negated `errno` on failure.
     func didLeave(_ call: SystemCall, result: Int64)
     /// Whether held threads stay stopped; queried after each call.
     var holds: Bool { get }

@@ -1,9 +1,9 @@
 import CTrace
 import Glibc
 
-/// Stops every thread of a worker at each of its system calls, shows the call to an observer, and changes its outcome
-/// if the observer asks for it. Everything runs on one thread, because the kernel lets only the thread that began to
-/// trace continue.
+/// Stops every thread of a worker at each system call, passes the call to an observer, and applies the observer's
+/// `Intervention`. Everything runs on one thread, because the kernel accepts ptrace requests only from the thread that
+/// attached.
 final class Tracer {
     private let observer: any TraceObserver
     private var process: pid_t = 0
@@ -12,8 +12,8 @@ final class Tracer {
 
     init(_ observer: any TraceObserver) { self.observer = observer }
 
-    /// Traces the worker from its first instruction after `WorkerProcess.letGo` to its end.
-    /// - Throws: `ConformanceSkip` when the system doesn't allow it.
+    /// Traces the worker from its first instruction after `WorkerProcess.letGo` until it exits.
+    /// - Throws: `ConformanceSkip` if the system does not permit tracing.
     func run(_ worker: WorkerProcess) throws -> WorkerEnd {
         process = worker.process
         let code = kv_trace_seize(process)
@@ -47,7 +47,7 @@ final class Tracer {
                 for thread in held { check(kv_trace_resume(thread, 0)) }
                 held = []
             }
-            // Only from here on is it certain that no call is missed.
+            // Start the worker only after its first stop, so that no call is missed.
             if isWaiting {
                 isWaiting = false
                 worker.letGo()
@@ -69,12 +69,12 @@ final class Tracer {
         check(kv_trace_resume(thread, delivered))
     }
 
-    /// A thread that was killed in between can't be controlled any more; its end is reported next.
+    /// Tolerates `ESRCH`: a thread that has been killed can no longer be controlled, and its exit is reported next.
     private func check(_ code: Int32) {
         precondition(code == 0 || code == ESRCH, "ptrace: \(String(cString: strerror(code)))")
     }
 
-    /// - Returns: the outcome for a call that begins.
+    /// - Returns: the observer's intervention, if the thread is entering a call.
     @discardableResult
     private func handleCall(_ thread: pid_t) throws -> Intervention {
         var stop = kv_trace_stop()
@@ -112,7 +112,7 @@ final class Tracer {
     }
 }
 
-/// Reads the memory of a stopped thread, and finds the files of its arguments.
+/// Reads the memory of a stopped thread, and resolves the paths and descriptors in its arguments.
 struct Tracee {
     let thread: pid_t
 
@@ -124,7 +124,7 @@ struct Tracee {
         }
     }
 
-    /// A text up to its zero byte, at most 4 KiB.
+    /// Reads a NUL-terminated string of at most 4 KiB.
     func text(at address: UInt64) -> String {
         var result: [UInt8] = []
         // Reads only to the end of each page, as the next one may not be mapped.
@@ -138,7 +138,7 @@ struct Tracee {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// The content of a vector of buffers, at most `limit` bytes.
+    /// Concatenates the buffers of an `iovec` array, up to `limit` bytes.
     func gather(_ vector: UInt64, _ buffers: Int, limit: Int) -> [UInt8] {
         let entries = bytes(at: vector, count: buffers * 16)
         var result: [UInt8] = []
@@ -159,10 +159,10 @@ struct Tracee {
         return found.count == 8 ? found.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } : 0
     }
 
-    /// A path by which the tracer reaches the file of the descriptor.
+    /// A path through which the tracer can access the descriptor's file.
     func path(of descriptor: Int32) -> String { "/proc/\(thread)/fd/\(descriptor)" }
 
-    /// A path by which the tracer reaches the file that the thread calls `path`.
+    /// Converts a path that the thread uses into one through which the tracer can access the same file.
     func path(_ path: String, from descriptor: Int32) -> String {
         if path.hasPrefix("/") { return path }
         return (descriptor == AT_FDCWD ? "/proc/\(thread)/cwd" : self.path(of: descriptor)) + "/" + path

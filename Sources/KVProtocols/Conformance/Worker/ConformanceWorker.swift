@@ -1,17 +1,17 @@
 import Glibc
 public import KVProtocols
 
-/// How to start a process that runs the engine under test, so that its system calls can be observed and made to fail,
-/// and so that the suite survives its end.
+/// Specifies how to start a worker: a separate process that runs the backend under test. This lets the suite trace its
+/// system calls, inject faults and survive its crashes.
 ///
-/// Any executable will do whose `main` begins with `ConformanceWorker.runIfAsked(CommandLine.arguments, factories)`;
-/// most often it is the program that runs the suite itself.
+/// Any executable can be a worker if its `main` begins with `ConformanceWorker.runIfAsked(CommandLine.arguments,
+/// factories)`. Usually it is the same executable that runs the suite.
 public struct ConformanceWorker: Sendable {
     /// The path of the executable.
     public let executable: String
     /// The arguments that precede the worker's own.
     public let arguments: [String]
-    /// The timeout from its start to `runIfAsked`, in seconds.
+    /// The time in which the process must reach `runIfAsked`, in seconds.
     package var secondsToBegin: Int32 = 30
 
     public init(executable: String, arguments: [String] = []) {
@@ -19,7 +19,7 @@ public struct ConformanceWorker: Sendable {
         self.arguments = arguments
     }
 
-    /// The running program as its own worker; `nil` where its path can't be found out.
+    /// The current executable as its own worker; `nil` if its path cannot be determined.
     public static var thisProgram: ConformanceWorker? {
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
@@ -28,11 +28,11 @@ public struct ConformanceWorker: Sendable {
             executable: String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self))
     }
 
-    /// Does a worker's job and ends the process when the arguments ask for it; returns otherwise. Call it first in
-    /// `main`, before any thread is started.
+    /// If the arguments describe a worker job, runs the job and exits the process. Otherwise returns. Call this first
+    /// in `main`, before any thread is started.
     /// - Parameters:
-    ///   - arguments: of the command line, the program's name first.
-    ///   - factories: where the engine under test is found by its type.
+    ///   - arguments: the command-line arguments, starting with the executable's name.
+    ///   - factories: the factories among which the backend under test is looked up by type.
     ///   - prefix: the `arguments` of the `ConformanceWorker`, if it has any.
     public static func runIfAsked(
         _ arguments: [String], _ factories: [BackendFactory], behind prefix: [String] = []
@@ -45,13 +45,13 @@ public struct ConformanceWorker: Sendable {
         guard let factory = factories.first(where: { $0.type == job.type }) else {
             end("this worker has no backend \"\(job.type)\"")
         }
-        // The alarm must end a hanging process even if the thread that started it had blocked the signal.
+        // The alarm must terminate a hung process even if the thread that spawned it had blocked the signal.
         var unblocked = sigset_t()
         sigemptyset(&unblocked)
         sigaddset(&unblocked, SIGALRM)
         pthread_sigmask(SIG_UNBLOCK, &unblocked, nil)
         alarm(job.kind.secondsAtMost)
-        // Nothing begins before the tracer is attached.
+        // Wait until the tracer is attached.
         var byte: UInt8 = 1
         guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else {
             end("the worker has no connection to its parent process")
@@ -78,25 +78,25 @@ public struct ConformanceWorker: Sendable {
     }
 }
 
-/// A message that a worker writes as a line to its descriptor for marks.
+/// A progress message that a worker writes, as one line, to `WorkerProcess.markDescriptor`.
 enum Mark: Equatable {
-    /// Opening the folder begins, or is done.
+    /// Written before and after the store is opened.
     case opening, opened
-    /// Closing begins, or is done.
+    /// Written before and after the store is closed.
     case closing, closed
-    /// A batch is passed to the engine; the call returned; it threw.
+    /// Written before a batch is applied. `acknowledged` follows if `apply` returns, and `refused` if it throws.
     case begin(Int)
     case acknowledged(Int)
     case refused(Int, code: String)
-    /// Reads begin, or are done.
+    /// Written before and after a round of reads.
     case reading, read
-    /// The store was reopened and returned the state after this number of the workload's operations.
+    /// The reopened store contained the state after this number of the workload's operations.
     case shown(Int)
-    /// The engine did something wrong.
+    /// The backend violated the contract.
     case failed(String)
-    /// A figure or sentence for the report.
+    /// A count or remark for the report.
     case note(String)
-    /// Everything was done.
+    /// The job is complete.
     case finished
 
     var text: String {
@@ -147,7 +147,7 @@ enum Mark: Equatable {
         }
     }
 
-    /// Writes the mark in one system call, so that a tracer sees it in order among the others.
+    /// Writes the mark in one system call, so that a tracer sees it in order with the worker's other calls.
     func write() {
         let bytes = Array((text + "\n").utf8)
         let count = Glibc.write(WorkerProcess.markDescriptor, bytes, bytes.count)

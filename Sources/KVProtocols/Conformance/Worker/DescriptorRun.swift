@@ -1,8 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// Runs in the worker: opens, writes and reads with 0, 1, 2, … spare file descriptors. Errors are acceptable; wrong
-/// answers and a store that doesn't recover are not.
+/// Runs in the worker: opens, writes and reads with 0, 1, 2, … spare file descriptors. Errors are acceptable, but wrong
+/// results are not, and the store must recover.
 struct DescriptorRun {
     let job: WorkerJob
     let factory: BackendFactory
@@ -23,7 +23,8 @@ struct DescriptorRun {
         Mark.finished.write()
     }
 
-    /// Applies one batch in an engine that was opened with `spare` free descriptors; then again with plenty.
+    /// Opens the backend with only `spare` free descriptors and applies one batch, then repeats that with the original
+    /// limit.
     private func step(
         _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ original: rlimit,
         _ refusals: inout Int
@@ -66,7 +67,7 @@ struct DescriptorRun {
     private func limit(_ original: rlimit, spare: Int?) throws {
         var limit = original
         if let spare {
-            // The lowest free number shows how many descriptors are in use, if there are no gaps.
+            // The lowest free descriptor equals the number of descriptors in use, if there are no gaps.
             let next = dup(0)
             guard next >= 0 else { throw ConformanceFailure("no file descriptor is available") }
             close(next)

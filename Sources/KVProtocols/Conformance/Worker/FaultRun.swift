@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// Runs in the worker: applies a workload while the tracer makes calls fail, and checks the engine's behaviour:
+/// Runs in the worker: applies a workload while the tracer injects faults, and checks these rules:
 ///
-/// - part of a refused batch may be there (all or nothing where batches are atomic), all earlier batches are there, and
-///   the same batch succeeds as soon as calls succeed again;
-/// - a poisoned engine refuses everything until it is reopened;
-/// - reads return the truth or throw.
+/// - Part of a rejected batch may be present (all or nothing if batches are atomic), and all earlier batches are
+///   present. A retry of the batch succeeds once the fault has cleared.
+/// - A poisoned backend rejects every call until it is reopened.
+/// - Reads return correct data or throw.
 ///
-/// The suite judges from the marks which error codes are right for which fault.
+/// The suite uses the marks to check that each fault produced a permitted error code.
 struct FaultRun {
     private let job: WorkerJob
     private let factory: BackendFactory
@@ -43,8 +43,8 @@ struct FaultRun {
                 state = states[states.count - 1]
                 break
             }
-            // Reads are slow under a tracer, so only every fourth round has them. Wrong data that was stored is found
-            // by later reads, too.
+            // Reads are slow under a tracer, so they run only after every fourth batch. Later reads still detect any
+            // wrong data that was stored.
             if number % 4 == 3 { try read(backend, expecting: [state], "after batch \(number)") }
         }
         try close(backend)
@@ -54,7 +54,7 @@ struct FaultRun {
         Mark.finished.write()
     }
 
-    /// - Returns: the error of a refused batch; `nil` when it was acknowledged.
+    /// - Returns: the error if the batch was rejected, or `nil` if it was acknowledged.
     private func apply(
         _ number: Int, _ batch: [StorageOperation], _ backend: any StorageBackend
     ) throws -> StorageError? {
@@ -70,8 +70,8 @@ struct FaultRun {
         }
     }
 
-    /// Checks the state after a refused batch, when calls succeed again: it must be one of `states`, both before and
-    /// after reopening.
+    /// Checks the state after a rejected batch, once the fault has cleared. It must be one of `states`. A poisoned
+    /// store is reopened first.
     private func checkAfterRefusal(
         _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ what: String
     ) throws -> any StorageBackend {
@@ -90,7 +90,7 @@ struct FaultRun {
         return backend
     }
 
-    /// Whether the engine refuses everything.
+    /// Whether the backend is poisoned. Throws if it rejects only some calls as poisoned.
     private func isPoisoned(_ backend: any StorageBackend, _ what: String) throws -> Bool {
         let key = keys[0]
         let calls: [(String, () throws(StorageError) -> Void)] = [
@@ -131,7 +131,7 @@ struct FaultRun {
 
     // MARK: Steps that may fail once
 
-    /// Opening may throw while a call fails; the next attempt must work.
+    /// Opens the store. That may throw during a fault, but a retry must succeed.
     private func open() throws -> any StorageBackend {
         for attempt in 1... {
             do {
@@ -155,7 +155,8 @@ struct FaultRun {
         Mark.closed.write()
     }
 
-    /// Reads while calls may fail: errors are acceptable, wrong answers are not. Then reads again, when calls succeed.
+    /// Reads while faults may be injected, when errors are acceptable but wrong results are not. After an error, reads
+    /// again without faults.
     private func read(_ backend: any StorageBackend, expecting states: [ReferenceState], _ what: String) throws {
         Mark.reading.write()
         do {

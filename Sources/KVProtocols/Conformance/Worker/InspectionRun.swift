@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// Runs in the worker, because damaged files may make an engine end the process: opens the store that a workload
-/// filled, and reads everything.
+/// Runs in the worker, because corrupt files may crash a backend. Opens the store that a workload filled, and reads
+/// everything.
 struct InspectionRun {
     let job: WorkerJob
     let factory: BackendFactory
 
-    /// Throws when the engine returns a wrong record, or misses one although newer ones are there.
+    /// Throws if the backend returns a wrong record, or lacks a record although newer ones are present.
     func run() throws {
         defer { Mark.finished.write() }
         let workload = Workload(seed: job.seed, isLong: job.isLong)
@@ -34,7 +34,8 @@ struct InspectionRun {
         Mark.note(damaged == 0 ? "intact" : "\(damaged) errors").write()
     }
 
-    /// Checks that the readable records belong to one moment: the end, or an earlier one if a log lost its tail.
+    /// Checks that the readable records match a single point in the history: the end, or an earlier point if a log lost
+    /// its tail.
     private func compare(_ found: [Key: Record?], _ workload: Workload) throws {
         var closest = ""
         var state = ReferenceState()

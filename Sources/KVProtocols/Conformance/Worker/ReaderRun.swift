@@ -38,7 +38,7 @@ struct ReaderRun {
         Mark.finished.write()
     }
 
-    /// The other thread waits for this one, and has to learn at once that it has failed.
+    /// Writes a `failed` mark as soon as `body` throws, because the other thread may be waiting for this one.
     private static func marked(_ body: () throws -> Void) throws {
         do {
             try body()
@@ -48,8 +48,8 @@ struct ReaderRun {
         }
     }
 
-    /// A round that waits for the disk ends the process by its alarm. The total time depends on the machine, up to a
-    /// limit that shows that the batches never end.
+    /// Restarts the alarm, which terminates the process if this round blocks on the disk. The total time depends on the
+    /// machine, so its limit only detects batches that never finish.
     private static func beginRound(after duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.secondsAtMost)) else {
             throw ConformanceFailure(

@@ -1,8 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// Runs in the worker: opens the files of a killed one, reports what they hold, applies one more batch, and ends
-/// without closing.
+/// Runs in the worker: opens the files of a killed worker, reports their content, applies one more batch, and exits
+/// without closing the store.
 struct SecondLifeRun {
     let job: WorkerJob
     let factory: BackendFactory
@@ -20,7 +20,7 @@ struct SecondLifeRun {
         try backend.apply(workload.secondLife)
         Mark.acknowledged(workload.batches.count).write()
         Mark.finished.write()
-        // Ends without running any deinitialisers, as they would change the state.
+        // Exit without running deinitializers, because they would change the state on disk.
         _exit(0)
     }
 }

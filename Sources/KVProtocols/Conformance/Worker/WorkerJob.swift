@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// A worker's task, passed as arguments of its command line.
+/// A worker's task, which is passed as command-line arguments.
 struct WorkerJob {
     enum Kind: String {
         /// Applies the batches of a workload and marks each one that was acknowledged.
@@ -9,19 +9,19 @@ struct WorkerJob {
         case secondLife
         /// Reads continuously while it applies the batches.
         case readers
-        /// As `workload`, but expects errors and checks the engine's reaction.
+        /// Like `workload`, but expects errors and checks how the backend handles them.
         case faults
-        /// Opens the folder and reports how its content relates to the workload.
+        /// Opens an existing store, and compares its content with the workload.
         case inspection
-        /// Works with too few file descriptors.
+        /// Runs with too few file descriptors.
         case descriptors
 
-        /// The timeout after which a worker counts as hanging and is ended; for `readers` it applies to a single round
-        /// of reads.
+        /// The timeout after which a worker is considered hung and is terminated. For `readers`, it applies to each
+        /// round of reads.
         var secondsAtMost: UInt32 { self == .readers ? 30 : 300 }
     }
 
-    /// The first of the worker's arguments.
+    /// The first argument, which identifies a worker's command line.
     static let word = "kv-conformance-worker"
     var kind: Kind
     var type: String
@@ -35,7 +35,7 @@ struct WorkerJob {
             + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.text($0.value))" }
     }
 
-    /// - Parameter arguments: those after `word`.
+    /// - Parameter arguments: the arguments after `word`.
     init?(_ arguments: [String]) {
         guard arguments.count >= 5, let kind = Kind(rawValue: arguments[0]), let seed = UInt64(arguments[3]) else {
             return nil
@@ -59,7 +59,7 @@ struct WorkerJob {
         self.options = options
     }
 
-    /// Runs in the worker: opens the engine in the folder, and writes marks.
+    /// Runs in the worker: opens the backend in `folder`, and writes a mark before and after.
     func open(_ factory: BackendFactory) throws(StorageError) -> any StorageBackend {
         Mark.opening.write()
         let backend = try factory.open(
@@ -90,7 +90,7 @@ struct WorkerJob {
 }
 
 extension ConformanceSuite {
-    /// A job for a worker with the engine under test.
+    /// Creates a worker job for the backend under test.
     func job(_ kind: WorkerJob.Kind, in folder: String, isLong: Bool = false) -> WorkerJob {
         WorkerJob(kind: kind, type: factory.type, folder: folder, seed: seed, isLong: isLong, options: options)
     }

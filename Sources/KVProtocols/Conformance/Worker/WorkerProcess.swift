@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// How a worker ended.
+/// A worker's exit status.
 struct WorkerEnd: CustomStringConvertible {
     let status: Int32
 
@@ -16,13 +16,13 @@ struct WorkerEnd: CustomStringConvertible {
     }
 }
 
-/// A started worker that waits for `letGo`. It writes marks to descriptor 3: each step before it begins, and its
-/// result.
+/// A worker process, which waits for `letGo` before it starts its job. It writes marks to descriptor 3: one before each
+/// step, and one with the step's result.
 final class WorkerProcess {
     static let markDescriptor: Int32 = 3
 
-    /// Held while a process is started. Until its program begins, the child has copies of all descriptors of this
-    /// process, and with them the locks of stores that are closed meanwhile.
+    /// Held while a process is spawned. Until its executable starts, the child has duplicates of all descriptors of
+    /// this process, so it keeps the locks of any stores that are closed during that time.
     fileprivate static let starting = Mutex<Void>(())
 
     let process: pid_t
@@ -30,7 +30,7 @@ final class WorkerProcess {
     private let marks: String
     private let complaints: String
 
-    /// - Parameter scratch: a path whose extensions `.marks` and `.errors` may be used for files.
+    /// - Parameter scratch: a base path, to which `.marks` and `.errors` are appended for the worker's output files.
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
         marks = scratch + ".marks"
         complaints = scratch + ".errors"
@@ -77,8 +77,9 @@ final class WorkerProcess {
         gate = ends[1]
     }
 
-    /// Waits for the program's first byte, because its copies of descriptors may still exist after it was started.
-    /// - Returns: whether the byte came in time, and the program did not end before.
+    /// Waits for the worker's first byte, because its duplicated descriptors may still exist when `posix_spawn`
+    /// returns.
+    /// - Returns: whether the byte arrived before the timeout and before the worker exited.
     private static func awaitBeginning(_ gate: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
         var wanted = pollfd(fd: gate, events: Int16(POLLIN), revents: 0)
@@ -104,7 +105,7 @@ final class WorkerProcess {
     /// Lets the worker begin its job.
     func letGo() {
         var byte: UInt8 = 1
-        // If the worker has already ended, the code that waits for it notices.
+        // If the worker has already exited, the code that waits for it detects that.
         _ = send(gate, &byte, 1, Int32(MSG_NOSIGNAL))
     }
 
@@ -137,6 +138,6 @@ final class WorkerProcess {
 }
 
 extension ConformanceWorker {
-    /// Waits until no worker that is being started still holds the locks of a store closed before this call.
+    /// Waits until no starting worker still holds the lock of a store that was closed before this call.
     package static func awaitStarts() { WorkerProcess.starting.withLock { _ in } }
 }

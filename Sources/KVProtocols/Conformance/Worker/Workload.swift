@@ -1,21 +1,21 @@
 import KVProtocols
 
-/// The batches that are interrupted, refused and killed. The worker that applies them and the judge of the result use
-/// the same ones.
+/// The batches for the crash and fault tests. The worker that applies them and the process that checks the result
+/// generate the same batches.
 struct Workload {
     /// The batches, in order.
     private(set) var batches: [[StorageOperation]] = []
-    /// The batches before which the store is closed and opened again.
+    /// The indexes of the batches before which the store is closed and reopened.
     private(set) var reopens: Set<Int> = []
-    /// Every key that occurs.
+    /// All keys that the batches use.
     var keys: [Key] { Array(Set(batches.joined().compactMap { $0.key })).sorted() }
-    /// Every name of metadata that occurs, in any scope.
+    /// All metadata names that the batches use, in any scope.
     static let names = ["alpha", "beta", "gamma"]
 
     private var random: SplitMix64
     private var sequence: UInt64 = 0
 
-    /// - Parameter isLong: adds many random batches after the chosen ones.
+    /// - Parameter isLong: adds many random batches after the fixed ones.
     init(seed: UInt64, isLong: Bool) {
         random = SplitMix64(seed: seed)
         addChosen()
@@ -27,7 +27,7 @@ struct Workload {
         batches.append([put("last", 3)])
     }
 
-    /// The states that a crash during batch `number` may leave, by the number of its operations that are present.
+    /// The states that a crash during `batch` may leave, indexed by the number of its operations that were applied.
     static func states(of batch: [StorageOperation], after state: ReferenceState) -> [ReferenceState] {
         var states = [state]
         for operation in batch {
@@ -45,14 +45,14 @@ struct Workload {
         return state
     }
 
-    /// The state after this number of the batches' operations.
+    /// The state after the first `count` operations, across all batches.
     func state(afterOperations count: Int) -> ReferenceState {
         var state = ReferenceState()
         for operation in batches.joined().prefix(count) { state.apply(operation) }
         return state
     }
 
-    /// The batch for a store that is opened again after its process was killed.
+    /// The batch to apply when the store is reopened after its process was killed.
     var secondLife: [StorageOperation] {
         let keys = keys
         let version = Version(ballot: Ballot(counter: 1 << 19, node: NodeID(8)), sequence: 1)
@@ -63,17 +63,17 @@ struct Workload {
         ]
     }
 
-    // MARK: Making
+    // MARK: Generating batches
 
     private mutating func addChosen() {
         batches.append([
             put("a", 10), put("b", 300), put("{t}1", 1), put("{t}2", 0), put("{u}1", 40),
             .metadata(.node, "alpha", Array("node".utf8)), .metadata(.partition(named("{t}1").partition), "beta", [1]),
         ])
-        // Overwrites, longer and shorter, and values that don't fit into a page.
+        // Overwrites with longer and shorter values, and values that are larger than a page.
         batches.append([put("a", 5_000), put("b", 2), put("big", 70_000), put("{t}1", nil), put("/etc/x", 9)])
         batches.append([purge("b"), put("{t}1", 20), .metadata(.node, "alpha", nil), purge("absent")])
-        // There are enough small records that an engine may handle them differently.
+        // Enough small records that a backend may switch to another code path.
         batches.append((0..<36).map { put("many-\($0)", 20 + $0) })
         let wiped = named("{t}1").partition
         batches.append([
@@ -81,7 +81,7 @@ struct Workload {
             .metadata(.partition(wiped), "gamma", [7, 7]),
             put("a", nil),
         ])
-        // A record that is older than the tombstone before it: versions are not compared.
+        // A record that is older than the tombstone that it replaces, because a backend must not compare versions.
         batches.append([putOld("a", 33), put("d", 11), put("c", nil), purge("many-3"), purge("a"), putOld("a", 44)])
         batches.append([
             putOld("c", 15), put("e", 16), .metadata(.node, "beta", [UInt8](repeating: 3, count: 5_000)),
@@ -105,7 +105,7 @@ struct Workload {
 
     private func purge(_ text: String) -> StorageOperation { .purge(named(text).partition, named(text)) }
 
-    /// Bytes that differ from those of every other record, and between positions.
+    /// Pseudorandom bytes, so that values differ between records and between positions.
     private func bytes(_ length: Int) -> [UInt8] {
         var source = SplitMix64(seed: sequence &* 7919)
         var value: [UInt8] = []

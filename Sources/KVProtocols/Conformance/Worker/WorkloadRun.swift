@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Runs in the worker: applies a workload and marks acknowledged batches. An error ends it.
+/// Runs in the worker: applies a workload, and writes a mark for each acknowledged batch. Stops at the first error.
 struct WorkloadRun {
     let job: WorkerJob
     let factory: BackendFactory
