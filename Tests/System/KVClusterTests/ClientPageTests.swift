@@ -74,7 +74,7 @@ import Testing
             do {
                 try await store.put("jobs/7", "taken", .ifVersion(job.version))
             } catch let error where error.kind == .conflict {
-                // Somebody was faster: look again.
+                // Another client changed the key first: read it again.
             }
         }
     }
@@ -100,7 +100,7 @@ import Testing
         for try await event in changes {
             switch event {
             case .reset:
-                // Changes before this may be missing, all later ones are told.
+                // Earlier changes may be missing. All later ones are delivered.
                 for try await entry in store.entries("jobs/") { print("there is", entry.key) }
                 return
             case .change(let change):
