@@ -81,8 +81,8 @@ extension Condition {
     }
 }
 
-/// The outcome of an operation. For writes, only `.written` and `.absent` guarantee that the result is durable on a
-/// write quorum.
+/// The outcome of an operation. For writes, only `.written`, `.absent` and `.transacted` guarantee that the result is
+/// durable on a write quorum.
 public enum Outcome: Hashable, Sendable {
     /// The result of a get.
     case value(Record)

@@ -199,7 +199,7 @@ extension Leadership {
     private enum KeyRepair {
         /// The member lacks this record.
         case copy(Record)
-        /// Only the member has its record, so it was never chosen. It is overwritten with a value of this many bytes.
+        /// Only the member has its record, which was never chosen. It is overwritten with a value of this many bytes.
         case proposed(bytes: Int)
         /// A slow read has to finish first, or the turn has no time left.
         case fetching

@@ -6,7 +6,7 @@ public import KVProtocols
 public protocol ReplicaStore {
     /// The state as last saved.
     var state: PartitionState { get }
-    /// Whether the last saved state is on disk. A promise takes effect only then.
+    /// Whether the last saved state is on disk. A promise may be reported to a candidate or leader only then.
     var isStateDurable: Bool { get }
     /// An upper bound for every version that any process has put into this store, even if its record is gone.
     var newest: Version { get }

@@ -147,7 +147,7 @@ extension DataFolder {
             // repeating the conversion would give the data's identity to the next node that starts here.
             try disk.remove("\(hidden)/\(convertingName)")
         }
-        // The note may not be durable yet if its writer crashed, and nothing may be moved before it is.
+        // The note may not be durable yet if its writer was interrupted, and nothing may be moved before it is.
         try disk.syncFolder(hidden)
         try makeDurable(old, disk)
         try makeDurable("\(old)/.kv", disk)

@@ -6,8 +6,8 @@ import KVProtocols
 /// behind ten thousand pages waits for tens of milliseconds, and so does every client with a write in it. Batches are
 /// therefore small, and the disk is free for the journal between them.
 ///
-/// In total, a flush pauses for a multiple of its working time, up to a limit that bounds how soon a value reaches the
-/// backend. A single large batch followed by one pause would take as long.
+/// In total, a flush pauses for a multiple of its working time, up to a limit that bounds how long a value takes to
+/// reach the backend. A single large batch followed by one pause would take as long.
 enum FlushPacing {
     /// The size of the backlog of changes that wait for the current flush to end.
     enum Urgency: Comparable {

@@ -31,9 +31,9 @@ extension StorageConversion.Place {
 private enum FolderRecords {
     /// The writes of chosen transactions that this member has not stored yet, in key order.
     ///
-    /// A transaction's write is sent only once the transaction is chosen, together with every transaction listed before
-    /// it in the transaction record. All transactions up to the last one with a stored write have therefore taken
-    /// effect. A newer write from the same leader proves the same.
+    /// A transaction's write is sent only once the transaction is chosen. Every transaction listed before it in the
+    /// transaction record is then chosen too. All transactions up to the last one with a stored write have therefore
+    /// taken effect. A newer write from the same leader proves the same.
     static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
         guard let register = try EngineRegister.register(backend, partition)?.register else { return [] }
         var held: [Key: Version] = [:]

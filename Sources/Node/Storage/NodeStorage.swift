@@ -75,7 +75,7 @@ public final class NodeStorage {
     let scrub: ScrubThread?
     /// Set at the end of `init`.
     let expiry: ExpirySearch?
-    /// Set for the whole duration of a flush, and after a crash while the backend has only part of one.
+    /// Set before a flush begins and cleared after it ends. Also set after a crash while the backend has part of one.
     let flushSign: FlushSign
     var isScrubPaused = false
 
@@ -111,7 +111,8 @@ public final class NodeStorage {
     var moveSpace = MoveSpace()
     /// The part of the unflushed writes that was accepted while the disk had space.
     var backlogWithSpace = 0
-    /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.
+    /// The timeout of a batch. By default a batch has at most 512 records, or 4,096 at the highest urgency
+    /// (`FlushPacing.growth`), so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
     /// Whether the disk is full or has less free space than `Settings.reserveBytes`, while the journal still accepts
     /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. Updated by

@@ -53,7 +53,7 @@ struct Scrubber {
     private(set) var figures = ScrubFigures()
 
     /// - Parameters:
-    ///   - first: the partition at which the first pass begins. It differs for each start, so that frequent restarts do
+    ///   - first: the partition at which the first pass begins. A node picks it at random, so that frequent restarts do
     ///     not always leave out the same partition.
     ///   - seed: the key of the digests' hash.
     ///   - isFlushing: whether the backend may have records without their updated digest, or the other way round.
