@@ -133,8 +133,9 @@ public struct MovePlanner: Sendable {
         self.repairing = repairing
     }
 
-    /// The next steps: first those for moves in progress, then repairs, drains and rebalancing. Each group is in order
-    /// of partition, except that `repairAndDrain` starts with the partitions that have the fewest live members.
+    /// The next steps: first those for moves in progress, then evictions, leadership transfers, repairs, drains and
+    /// rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the partitions that
+    /// have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
         var turn = PlannerTurn(input, limit: limit, limitPerNode: limitPerNode)
         repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }

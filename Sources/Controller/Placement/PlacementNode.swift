@@ -3,7 +3,7 @@ public import KVProtocols
 /// The properties of a node that matter for placement.
 public struct PlacementNode: Hashable, Sendable {
     public var id: NodeID
-    /// The zone, such as `rack2` or the nested `rack2/m7`. A node with an empty name is in a zone of its own.
+    /// The zone, such as `rack2` or the nested `rack2/m7`. If empty, the node is in a zone of its own.
     public var zone: String
     /// Whether the node may keep its replicas.
     public var keeps: Bool

@@ -33,8 +33,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var wallMilliseconds: UInt64?
     /// The CRC-32C of the node's map, because two controllers may publish different maps with the same epoch.
     public var mapChecksum: UInt32?
-    /// The policy in the node's configuration file. It has no effect, but operators are notified if it differs from the
-    /// cluster's policy.
+    /// The policy in the node's configuration file. It has no effect, but operators are notified if it matches neither
+    /// the cluster's policy nor the controller's configuration.
     public var policy: ReplicationPolicy?
     /// The cluster name in the node's configuration file. A mismatch is reported to operators, because the node may be
     /// meant for another cluster.

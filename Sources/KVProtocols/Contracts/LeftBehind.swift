@@ -55,7 +55,7 @@ extension ClusterMap {
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
-    /// Whether the sender belongs to a diverged branch of this cluster, which may have accepted writes.
+    /// Whether the sender belongs to another continuation of this cluster, which may have accepted writes.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
         guard hasDropped(heartbeat) else { return isDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0

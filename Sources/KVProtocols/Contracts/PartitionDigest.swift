@@ -24,8 +24,8 @@ public struct PartitionDigest: Hashable, Sendable, Codable {
         Int(CRC32C.checksum(key.bytes) >> 26)
     }
 
-    /// Updates the digest when `key` changes from version `old` to `new`. `nil` means that the key is absent. O(key
-    /// length).
+    /// Updates the digest when `key` changes from version `old` to `new`. `nil` means that the key is absent.
+    /// O(key length).
     public mutating func update(_ key: Key, from old: Version?, to new: Version?, seed: UInt64) {
         let bucket = PartitionDigest.bucket(of: key)
         let start = PartitionDigest.start(key, seed: seed)

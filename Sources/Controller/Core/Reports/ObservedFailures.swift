@@ -15,7 +15,7 @@ struct ObservedFailures {
         let last: Int
     }
 
-    /// How long failures must continue to be reported: longer than the default timeout plus a failover, but short
+    /// How long failures must last before they are reported: longer than the default timeout plus a failover, but short
     /// enough for a report within 10 s.
     private static let lastingMilliseconds: Int = 8_000
     /// How long requests continue to fail after an outage has ended, while leaders are elected.

@@ -26,8 +26,8 @@ package actor StandbyController {
 
     nonisolated package var isControllerStalled: Bool { watched.isStalled }
 
-    /// The result of a call to the controller; `nil` if the controller is stalled, or the call does not return within 2
-    /// s.
+    /// The result of a call to the controller; `nil` if the controller is stalled, or the call does not return
+    /// within 2 s.
     nonisolated package func unlessStalled<Value: Sendable>(_ call: @escaping @Sendable () async throws -> Value)
         async throws -> Value?
     {
