@@ -26,7 +26,9 @@ package final class FileReplacement {
         on disk: any StorageDisk = SystemDisk(followsFolderLinks: true)
     ) throws(StorageError) {
         file = try Self.create(path + suffix, length: length, on: disk)
-        (self.disk, self.path, temporary) = (disk, path, path + suffix)
+        self.disk = disk
+        self.path = path
+        temporary = path + suffix
     }
 
     /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.

@@ -48,7 +48,8 @@ package enum MachineMemory {
             isUnified = fields[dash + 1] == "cgroup2"
             let hasMemory = fields[dash + 1] == "cgroup" && fields[dash + 3].split(separator: ",").contains("memory")
             guard isUnified || hasMemory else { return nil }
-            (root, point) = (fields[3].split(separator: "/"), fields[4])
+            root = fields[3].split(separator: "/")
+            point = fields[4]
         }
 
         func limitFiles(of group: Substring) -> [String] {

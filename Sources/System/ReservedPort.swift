@@ -13,7 +13,8 @@ package final class ReservedPort: Sendable {
     package init() throws(StorageError) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_in()
-        (address.sin_family, address.sin_addr.s_addr) = (sa_family_t(AF_INET), INADDR_LOOPBACK.bigEndian)
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
         var (length, isOn) = (socklen_t(MemoryLayout<sockaddr_in>.size), Int32(1))
         let isBound = withUnsafeMutablePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { generic in
@@ -27,7 +28,8 @@ package final class ReservedPort: Sendable {
             if descriptor >= 0 { close(descriptor) }
             throw StorageError(.io, "cannot reserve a port on 127.0.0.1: \(reason); check the limit of open files")
         }
-        (self.descriptor, number) = (descriptor, Int(UInt16(bigEndian: address.sin_port)))
+        self.descriptor = descriptor
+        number = Int(UInt16(bigEndian: address.sin_port))
     }
 
     /// `host:port`

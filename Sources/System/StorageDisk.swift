@@ -91,7 +91,9 @@ package struct DiskRoom: Sendable {
     package var files: UInt64
 
     package init(total: UInt64, bytes: UInt64, files: UInt64) {
-        (self.total, self.bytes, self.files) = (total, bytes, files)
+        self.total = total
+        self.bytes = bytes
+        self.files = files
     }
 }
 

@@ -14,7 +14,8 @@ final class OrderedStore: RawStore {
 
     /// Closes `store` before throwing an error.
     init(_ store: any ByteStore, in directory: StoreDirectory) throws(StorageError) {
-        (self.store, self.directory) = (store, directory)
+        self.store = store
+        self.directory = directory
         do throws(StorageError) {
             let known = if let stored = try storedCount() { stored } else { try countRecords() }
             count.store(known, ordering: .relaxed)

@@ -16,7 +16,9 @@ struct PageBuilder {
 
     /// - Parameter longest: the length of the longest possible record, with its header.
     init(_ request: ScanRequest, longest: Int) {
-        (self.request, self.longest, last) = (request, longest, request.after)
+        self.request = request
+        self.longest = longest
+        last = request.after
         page.entries.reserveCapacity(min(max(request.limit, 1), 1024))
     }
 

@@ -24,7 +24,10 @@ package struct RawPlace: Hashable, Sendable {
     package let isMetadata: Bool
     package let partition: UInt32
 
-    package init(isMetadata: Bool, partition: UInt32) { (self.isMetadata, self.partition) = (isMetadata, partition) }
+    package init(isMetadata: Bool, partition: UInt32) {
+        self.isMetadata = isMetadata
+        self.partition = partition
+    }
 
     init(records partition: PartitionID) { self.init(isMetadata: false, partition: UInt32(partition.rawValue)) }
 
@@ -45,7 +48,10 @@ package struct RawRange {
     package let maximumBytes: Int
 
     package init(partition: UInt32, after: UnsafeRawBufferPointer, prefix: UnsafeRawBufferPointer, maximumBytes: Int) {
-        (self.partition, self.after, self.prefix, self.maximumBytes) = (partition, after, prefix, maximumBytes)
+        self.partition = partition
+        self.after = after
+        self.prefix = prefix
+        self.maximumBytes = maximumBytes
     }
 }
 

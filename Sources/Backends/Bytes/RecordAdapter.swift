@@ -22,8 +22,11 @@ package final class RecordAdapter: StorageBackend {
     package init(
         _ store: any RawStore, _ capabilities: BackendCapabilities, _ context: BackendContext, violation: String
     ) {
-        (self.store, self.capabilities, self.violation) = (store, capabilities, violation)
-        (path, partitions) = (context.path, context.partitions)
+        self.store = store
+        self.capabilities = capabilities
+        self.violation = violation
+        path = context.path
+        partitions = context.partitions
         gate = StoreGate(path: context.path)
         longestRecord = RecordHeader.length + capabilities.maximumValueLength
     }

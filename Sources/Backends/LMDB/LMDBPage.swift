@@ -87,7 +87,11 @@ struct LMDBTree {
         func word(_ index: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self) }
         flags = bytes.loadUnaligned(fromByteOffset: 4, as: UInt16.self)
         depth = Int(bytes.loadUnaligned(fromByteOffset: 6, as: UInt16.self))
-        (branchPages, leafPages, overflowPages, entries, root) = (word(1), word(2), word(3), word(4), word(5))
+        branchPages = word(1)
+        leafPages = word(2)
+        overflowPages = word(3)
+        entries = word(4)
+        root = word(5)
     }
 }
 #endif

@@ -75,7 +75,10 @@ final class LMDBPageCheck {
     }
 
     private init(_ file: mdb_filehandle_t, pageLength: Int, pages: UInt64, stored: UInt64) {
-        (self.file, self.pageLength, self.pages, storedPages) = (file, pageLength, pages, stored)
+        self.file = file
+        self.pageLength = pageLength
+        self.pages = pages
+        storedPages = stored
         met = [UInt64](repeating: 0, count: Int(pages / 64) + 1)
         buffer = .allocate(byteCount: pageLength * (LMDBPageCheck.deepest + 1), alignment: 8)
     }

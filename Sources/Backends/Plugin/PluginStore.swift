@@ -14,7 +14,8 @@ final class PluginStore: RawStore, @unchecked Sendable {
     /// - Throws: the library's error, and `.io` when it reports success without a store.
     init(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) {
         (handle, secrets) = try PluginOpening.open(library, context)
-        (self.library, path) = (library, context.path)
+        self.library = library
+        path = context.path
     }
 
     /// The prefix of the error message for a result that the interface does not allow.

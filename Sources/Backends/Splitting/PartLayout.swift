@@ -42,7 +42,8 @@ struct PartLayout: Sendable {
     private let partitions: Int
 
     init(secret: [UInt8], partitions: Int) {
-        (self.secret, self.partitions) = (secret, partitions)
+        self.secret = secret
+        self.partitions = partitions
         prefix = Array("~~\(secret.map { String($0, radix: 16) }.joined())/".utf8)
     }
 

@@ -32,7 +32,9 @@ package final class SplittingBackend: StorageBackend {
         _ backend: any StorageBackend, partitions: Int, hasBegun: Bool = false,
         begin: @escaping @Sendable () throws(StorageError) -> UInt64
     ) throws(StorageError) {
-        (self.backend, self.partitions, self.begin) = (backend, partitions, begin)
+        self.backend = backend
+        self.partitions = partitions
+        self.begin = begin
         var capabilities = backend.capabilities
         partLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
         capabilities.maximumValueLength = Self.longestValue

@@ -8,11 +8,14 @@ package struct BenchSpread: Hashable, Sendable {
     package init(_ figures: [Double]) {
         let sorted = figures.sorted()
         guard let first = sorted.first, let last = sorted.last else {
-            (median, lowest, highest) = (0, 0, 0)
+            median = 0
+            lowest = 0
+            highest = 0
             return
         }
         let middle = sorted.count / 2
         median = sorted.count % 2 == 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
-        (lowest, highest) = (first, last)
+        lowest = first
+        highest = last
     }
 }

@@ -17,7 +17,10 @@ package struct BatchRunner<Item: BatchPart> {
     private let send: Sender
 
     /// - Parameter timeout: for each request and its retries.
-    package init(timeout: Duration, send: @escaping Sender) { (self.timeout, self.send) = (timeout, send) }
+    package init(timeout: Duration, send: @escaping Sender) {
+        self.timeout = timeout
+        self.send = send
+    }
 
     package func run(_ items: [Item]) async -> [BatchResult] {
         var results: [BatchResult] = []

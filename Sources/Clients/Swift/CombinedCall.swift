@@ -60,7 +60,9 @@ final class CombinedCall: Sendable {
         }
         json.endObject()
         guard json.count <= Self.maximumLength else { return nil }
-        (self.operation, self.json, self.deadlines) = (operation, json.finishBytes(), deadlines)
+        self.operation = operation
+        self.json = json.finishBytes()
+        self.deadlines = deadlines
     }
 
     /// Divides calls into requests. A request uses the earliest deadlines of its calls, which costs no call more than

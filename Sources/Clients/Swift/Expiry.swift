@@ -9,7 +9,9 @@ public struct Expiry: Hashable, Sendable {
     public var expiresAt: UInt64?
 
     package init(version: Version, ttl: Duration? = nil, expiresAt: UInt64? = nil) {
-        (self.version, self.ttl, self.expiresAt) = (version, ttl, expiresAt)
+        self.version = version
+        self.ttl = ttl
+        self.expiresAt = expiresAt
     }
 }
 

@@ -9,7 +9,9 @@ struct HTTPConnection: StoreConnection {
     private let combiner: CallCombiner
 
     init(_ transport: Transport, _ directory: Directory, timeout: Duration) {
-        (self.transport, self.directory, self.timeout) = (transport, directory, timeout)
+        self.transport = transport
+        self.directory = directory
+        self.timeout = timeout
         combiner = CallCombiner(transport)
     }
 

@@ -59,7 +59,9 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
         _ connection: any StoreConnection, _ request: ListingRequest,
         _ read: @escaping @Sendable (ListingPage) -> [Element]
     ) {
-        (self.connection, self.request, self.read) = (connection, request, read)
+        self.connection = connection
+        self.request = request
+        self.read = read
     }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(listing: self) }
@@ -126,6 +128,9 @@ package struct ListingPage: Sendable {
                 .unavailable, "the listing is incomplete (unavailable partitions: \(missingPartitions))",
                 code: "no_partition")
         }
-        (self.keys, self.entries, self.prefixes, self.cursor) = (keys, entries, prefixes, cursor)
+        self.keys = keys
+        self.entries = entries
+        self.prefixes = prefixes
+        self.cursor = cursor
     }
 }

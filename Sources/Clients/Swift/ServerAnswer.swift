@@ -7,7 +7,9 @@ package struct ServerAnswer: Sendable {
     package private(set) var headers: HTTPHeaders
 
     package init(status: Int, body: [UInt8], headers: HTTPHeaders) {
-        (self.status, self.body, self.headers) = (status, body, headers)
+        self.status = status
+        self.body = body
+        self.headers = headers
     }
 
     /// Whether this is a node's response to a key request. Some servers return a web page for every path, and a key's

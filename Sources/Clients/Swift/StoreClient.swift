@@ -74,7 +74,10 @@ public struct StoreClient: Sendable {
         self.init(HTTPConnection(transport, Directory(addresses, discoversNodes: discoversNodes), timeout: timeout))
     }
 
-    package init(_ connection: some StoreConnection) { (self.connection, timeout) = (connection, connection.timeout) }
+    package init(_ connection: some StoreConnection) {
+        self.connection = connection
+        timeout = connection.timeout
+    }
 
     /// A client with a different timeout that shares this one's connections.
     /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is greater than 0 and at most a day.

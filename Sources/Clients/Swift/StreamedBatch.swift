@@ -23,7 +23,10 @@ final class StreamedBatch: Sendable {
     private let address: ServerAddress
     private let progress: Mutex<(bytes: Int, isMalformed: Bool)> = Mutex((0, false))
 
-    init(_ calls: [CombinedCall], to address: ServerAddress) { (self.calls, self.address) = (calls, address) }
+    init(_ calls: [CombinedCall], to address: ServerAddress) {
+        self.calls = calls
+        self.address = address
+    }
 
     /// When this returns, every call has received its `Delivery`.
     func send(over transport: Transport, headers: [(String, String)]) async -> Verdict {

@@ -37,7 +37,8 @@ public struct TransactionResult: Hashable, Sendable {
     public var results: [BatchResult]
 
     package init(isCommitted: Bool, results: [BatchResult]) {
-        (self.isCommitted, self.results) = (isCommitted, results)
+        self.isCommitted = isCommitted
+        self.results = results
     }
 }
 

@@ -34,8 +34,13 @@ public struct Change: Hashable, Sendable {
         kind: Kind, key: String, value: [UInt8]? = nil, version: Version, expiresAt: UInt64? = nil,
         transaction: String? = nil, isLast: Bool = true
     ) {
-        (self.kind, self.key, self.value, self.version) = (kind, key, value, version)
-        (self.expiresAt, self.transaction, self.isLast) = (expiresAt, transaction, isLast)
+        self.kind = kind
+        self.key = key
+        self.value = value
+        self.version = version
+        self.expiresAt = expiresAt
+        self.transaction = transaction
+        self.isLast = isLast
     }
 }
 
@@ -101,7 +106,8 @@ public final class Watch: AsyncSequence, Sendable {
     private let place: Mutex<Place>
 
     init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
-        (self.connection, self.target) = (connection, target)
+        self.connection = connection
+        self.target = target
         place = Mutex(Place(position: position, next: position))
     }
 

@@ -46,7 +46,10 @@ package final class ControllerDirectory: Sendable {
         own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
     ) {
         self.names = names
-        (self.own, self.separate, self.configured, self.heartbeat) = (own, separate, configured, heartbeat)
+        self.own = own
+        self.separate = separate
+        self.configured = configured
+        self.heartbeat = heartbeat
     }
 
     /// This is a separate step, because the node is created after its controller link, which needs this directory.

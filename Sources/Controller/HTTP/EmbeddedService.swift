@@ -30,8 +30,13 @@ package struct EmbeddedService: ControllerService {
     ) {
         self.hostNotes = hostNotes
         self.logger = logger
-        (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
-        (self.controller, self.directory, self.settings, self.own) = (controller, directory, settings, own)
+        self.applyRevocations = applyRevocations
+        nodeUnreadiness = unreadiness
+        rollout = rolloutObstacle
+        self.controller = controller
+        self.directory = directory
+        self.settings = settings
+        self.own = own
     }
 
     package var expectsController: Bool { directory.expectsController }

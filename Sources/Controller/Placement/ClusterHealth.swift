@@ -71,7 +71,10 @@ package struct ClusterHealth: Sendable {
     package init(
         partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?] = []
     ) {
-        (self.partitions, self.policy, self.nodes, self.leaders) = (partitions, policy, nodes, leaders)
+        self.partitions = partitions
+        self.policy = policy
+        self.nodes = nodes
+        self.leaders = leaders
         zoneLevels = Zones.levels(of: nodes.mapValues(\.zone))
     }
 

@@ -32,7 +32,8 @@ struct JSONReader {
     }
 
     private init(_ bytes: UnsafeRawBufferPointer) {
-        (self.bytes, json) = (bytes, JSONScanner(bytes))
+        self.bytes = bytes
+        json = JSONScanner(bytes)
     }
 
     // MARK: Values

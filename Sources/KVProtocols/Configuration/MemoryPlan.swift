@@ -55,8 +55,10 @@ package struct MemoryPlan: Hashable, Sendable {
         totalBytes = max(minimum, configured ?? min(standard, (machineBytes ?? .max) / 2))
         let scale = Double(totalBytes - minimum) / Double(standard - minimum)
         func size(_ pool: Pool) -> Int { pool.minimum + Int(scale * Double(pool.standard - pool.minimum)) }
-        (requestBytes, responseBytes) = (size(.requests), size(.responses))
-        (redisBufferBytes, backupBytes) = (size(.redisBuffers), size(.backups))
+        requestBytes = size(.requests)
+        responseBytes = size(.responses)
+        redisBufferBytes = size(.redisBuffers)
+        backupBytes = size(.backups)
     }
 }
 

@@ -26,7 +26,10 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    private init(host: String, port: Int) { (self.host, self.port) = (host, port) }
+    private init(host: String, port: Int) {
+        self.host = host
+        self.port = port
+    }
 
     func with(port: Int) -> NetworkAddress { NetworkAddress(host: host, port: port) }
 

@@ -17,8 +17,11 @@ public struct ConformanceVerification: Sendable {
         package init(
             name: String, outcome: ConformanceOutcome?, failure: String, figures: ConformanceFigures, duration: Duration
         ) {
-            (self.name, self.outcome, self.failure) = (name, outcome, failure)
-            (self.figures, self.duration) = (figures, duration)
+            self.name = name
+            self.outcome = outcome
+            self.failure = failure
+            self.figures = figures
+            self.duration = duration
         }
 
         /// One line, or more for a failure.

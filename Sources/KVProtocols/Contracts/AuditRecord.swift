@@ -40,8 +40,14 @@ package struct AuditRecord: Hashable, Sendable, Codable {
         id: String, timeMs: UInt64, action: String, target: String, token: String?, client: String, via: String?,
         outcome: String
     ) {
-        (self.id, self.timeMs, self.action, self.target) = (id, timeMs, action, target)
-        (self.token, self.client, self.via, self.outcome) = (token, client, via, outcome)
+        self.id = id
+        self.timeMs = timeMs
+        self.action = action
+        self.target = target
+        self.token = token
+        self.client = client
+        self.via = via
+        self.outcome = outcome
     }
 
     /// The record with its text fields truncated to `maximumLength`.

@@ -16,7 +16,9 @@ package struct BackendChange: Hashable, Sendable, Codable {
     package var error: String?
 
     package init(id: UInt64, from: String, to: String) {
-        (self.id, self.from, self.to) = (id, from, to)
+        self.id = id
+        self.from = from
+        self.to = to
     }
 
     package var isCompaction: Bool { from == to }

@@ -5,7 +5,10 @@ package struct Credential: Hashable, Sendable {
     /// When the certificate became valid, in seconds since 1970; `nil` without TLS.
     package let start: Int?
 
-    package init(names: [String], start: Int?) { (self.names, self.start) = (names, start) }
+    package init(names: [String], start: Int?) {
+        self.names = names
+        self.start = start
+    }
 
     /// Determines the holder's standing. HTTP ports, peer links, the controller and recovery all use this rule.
     /// O(members).

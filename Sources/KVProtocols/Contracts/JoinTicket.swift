@@ -4,7 +4,10 @@ package struct JoinTicket: Hashable, Sendable, Codable {
     package var cluster: UInt64
     package var invitation: UInt64
 
-    package init(cluster: UInt64, invitation: UInt64) { (self.cluster, self.invitation) = (cluster, invitation) }
+    package init(cluster: UInt64, invitation: UInt64) {
+        self.cluster = cluster
+        self.invitation = invitation
+    }
 }
 
 extension ClusterLevel {

@@ -6,7 +6,11 @@ package struct LatencyReport: Hashable, Sendable, Codable {
         package var p50: UInt64
         package var p99: UInt64
 
-        package init(count: UInt64, p50: UInt64, p99: UInt64) { (self.count, self.p50, self.p99) = (count, p50, p99) }
+        package init(count: UInt64, p50: UInt64, p99: UInt64) {
+            self.count = count
+            self.p50 = p50
+            self.p99 = p99
+        }
 
         /// `nil` if the histogram is empty.
         package init?(_ histogram: DurationHistogram) {

@@ -29,7 +29,9 @@ package struct NodeCondition: Hashable, Sendable, Codable {
     package var milliseconds: UInt64?
 
     package init(_ code: Code, _ message: String, milliseconds: UInt64? = nil) {
-        (self.code, self.message, self.milliseconds) = (code, message, milliseconds)
+        self.code = code
+        self.message = message
+        self.milliseconds = milliseconds
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -47,7 +49,9 @@ package struct CorruptionReport: Hashable, Sendable, Codable {
     package var mismatches: UInt64
 
     package init(quarantined: Set<PartitionID> = [], quarantines: UInt64 = 0, mismatches: UInt64 = 0) {
-        (self.quarantined, self.quarantines, self.mismatches) = (quarantined, quarantines, mismatches)
+        self.quarantined = quarantined
+        self.quarantines = quarantines
+        self.mismatches = mismatches
     }
 }
 

@@ -9,7 +9,10 @@ public struct Register: Hashable, Sendable {
         public var key: Key
         public var version: Version
 
-        public init(key: Key, version: Version) { (self.key, self.version) = (key, version) }
+        public init(key: Key, version: Version) {
+            self.key = key
+            self.version = version
+        }
     }
 
     /// One transaction.
@@ -20,7 +23,8 @@ public struct Register: Hashable, Sendable {
         public var writes: [KeyRecord]
 
         public init(expected: [Expectation], writes: [KeyRecord]) {
-            (self.expected, self.writes) = (expected, writes)
+            self.expected = expected
+            self.writes = writes
         }
 
         /// An upper bound on the encoded size. O(keys).
@@ -36,7 +40,10 @@ public struct Register: Hashable, Sendable {
     /// The transactions in the order in which they take effect.
     public var entries: [Entry]
 
-    public init(version: Version, entries: [Entry]) { (self.version, self.entries) = (version, entries) }
+    public init(version: Version, entries: [Entry]) {
+        self.version = version
+        self.entries = entries
+    }
 }
 
 /// A record with its key.

@@ -22,7 +22,10 @@ package struct SystemStatus: Sendable {
         /// The epoch of the membership.
         package let epoch: UInt64
 
-        package init(ballot: Ballot, epoch: UInt64) { (self.ballot, self.epoch) = (ballot, epoch) }
+        package init(ballot: Ballot, epoch: UInt64) {
+            self.ballot = ballot
+            self.epoch = epoch
+        }
     }
 
     /// The newest map that is durable on this node.

@@ -15,7 +15,10 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         package var revision: UInt32 = 0
 
         package init(name: String, sha256: String, rights: String, prefix: String) {
-            (self.name, self.sha256, self.rights, self.prefix) = (name, sha256.lowercased(), rights, prefix)
+            self.name = name
+            self.sha256 = sha256.lowercased()
+            self.rights = rights
+            self.prefix = prefix
         }
 
         /// The form in which a revocation is stored.
@@ -89,6 +92,8 @@ package struct TokenReport: Hashable, Sendable, Codable {
     package var ledger: TokenLedger?
 
     package init(digest: String?, saved: Bool, ledger: TokenLedger?) {
-        (self.digest, self.saved, self.ledger) = (digest, saved, ledger)
+        self.digest = digest
+        self.saved = saved
+        self.ledger = ledger
     }
 }

@@ -18,7 +18,10 @@ public struct Traffic: Hashable, Sendable, Codable {
         public var size: UInt64
         public var free: UInt64
 
-        public init(size: UInt64, free: UInt64) { (self.size, self.free) = (size, min(free, size)) }
+        public init(size: UInt64, free: UInt64) {
+            self.size = size
+            self.free = min(free, size)
+        }
 
         /// The fraction of the disk that is used, from 0 to 1.
         public var usedShare: Double { size > 0 ? 1 - Double(min(free, size)) / Double(size) : 0 }

@@ -9,7 +9,10 @@ package struct ValueLimits: Hashable, Sendable {
     /// At least `ordinary`.
     package let redis: Int
 
-    package init(ordinary: Int, redis: Int) { (self.ordinary, self.redis) = (ordinary, max(ordinary, redis)) }
+    package init(ordinary: Int, redis: Int) {
+        self.ordinary = ordinary
+        self.redis = max(ordinary, redis)
+    }
 
     package func limit(for key: [UInt8]) -> Int {
         key.first == UInt8(ascii: "{") && Self.isRedisRecord(key) ? redis : ordinary

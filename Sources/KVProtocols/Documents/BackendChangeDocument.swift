@@ -20,8 +20,12 @@ package struct BackendChangeDocument: Codable, Hashable, Sendable {
     package var error: String?
 
     package init(id: String, from: String, to: String, state: State, percent: Int, bytesBefore: UInt64) {
-        (self.id, self.from, self.to, self.state) = (id, from, to, state)
-        (self.percent, self.bytesBefore) = (percent, bytesBefore)
+        self.id = id
+        self.from = from
+        self.to = to
+        self.state = state
+        self.percent = percent
+        self.bytesBefore = bytesBefore
     }
 
     private enum CodingKeys: String, CodingKey {

@@ -103,7 +103,11 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package var outcome: String
 
         package init(id: String, time: String, action: String, client: String, outcome: String) {
-            (self.id, self.time, self.action, self.client, self.outcome) = (id, time, action, client, outcome)
+            self.id = id
+            self.time = time
+            self.action = action
+            self.client = client
+            self.outcome = outcome
         }
     }
 

@@ -8,7 +8,10 @@ package struct ConditionDocument: Codable, Hashable, Sendable {
     package var durationMs: UInt64?
 
     package init(code: String, node: String, message: String, durationMs: UInt64?) {
-        (self.code, self.node, self.message, self.durationMs) = (code, node, message, durationMs)
+        self.code = code
+        self.node = node
+        self.message = message
+        self.durationMs = durationMs
     }
 
     private enum CodingKeys: String, CodingKey {

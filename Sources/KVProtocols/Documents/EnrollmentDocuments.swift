@@ -16,7 +16,10 @@ package struct JoinDocument: Codable, Hashable, Sendable {
     package var expires: String?
 
     package init(name: String, clusterID: String, partitions: Int, template: String) {
-        (self.name, self.clusterID, self.partitions, self.template) = (name, clusterID, partitions, template)
+        self.name = name
+        self.clusterID = clusterID
+        self.partitions = partitions
+        self.template = template
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -36,7 +39,10 @@ package struct TokensDocument: Codable, Hashable, Sendable {
         package var id: String?
 
         package init(name: String, rights: String, prefix: String, id: String? = nil) {
-            (self.name, self.rights, self.prefix, self.id) = (name, rights, prefix, id)
+            self.name = name
+            self.rights = rights
+            self.prefix = prefix
+            self.id = id
         }
     }
 
@@ -46,7 +52,10 @@ package struct TokensDocument: Codable, Hashable, Sendable {
     /// The new secret, only in the response to `POST`.
     package var token: String?
 
-    package init(tokens: [Token], lagging: [String]) { (self.tokens, self.lagging) = (tokens, lagging) }
+    package init(tokens: [Token], lagging: [String]) {
+        self.tokens = tokens
+        self.lagging = lagging
+    }
 }
 
 extension ClusterEvent.Kind {

@@ -7,7 +7,11 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         package var down: Int
         package var total: Int
 
-        package init(up: Int, down: Int, total: Int) { (self.up, self.down, self.total) = (up, down, total) }
+        package init(up: Int, down: Int, total: Int) {
+            self.up = up
+            self.down = down
+            self.total = total
+        }
     }
 
     package struct Verdict: DocumentWord {
@@ -68,9 +72,16 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         partitions: PartitionCountsDocument, alarm: [String]?, storable: Bool, recoveryNeeded: Bool
     ) {
         workersCount = nodes.up
-        (self.verdict, self.reasons, self.notes, self.cluster) = (verdict, reasons, notes, cluster)
-        (self.mapEpoch, self.nodes, self.partitions, self.alarm) = (mapEpoch, nodes, partitions, alarm)
-        (self.storable, self.recoveryNeeded) = (storable, recoveryNeeded)
+        self.verdict = verdict
+        self.reasons = reasons
+        self.notes = notes
+        self.cluster = cluster
+        self.mapEpoch = mapEpoch
+        self.nodes = nodes
+        self.partitions = partitions
+        self.alarm = alarm
+        self.storable = storable
+        self.recoveryNeeded = recoveryNeeded
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -114,7 +125,9 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
         package var leaderless: Int
 
         package init(replicas: Int, leading: Int, leaderless: Int) {
-            (self.replicas, self.leading, self.leaderless) = (replicas, leading, leaderless)
+            self.replicas = replicas
+            self.leading = leading
+            self.leaderless = leaderless
         }
     }
 
@@ -122,7 +135,10 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
         package var connected: Int
         package var total: Int
 
-        package init(connected: Int, total: Int) { (self.connected, self.total) = (connected, total) }
+        package init(connected: Int, total: Int) {
+            self.connected = connected
+            self.total = total
+        }
     }
 
     package var status: String
@@ -158,9 +174,17 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     ) {
         status = isReady ? "node up" : "node not ready"
         verdict = isReady ? (reasons.isEmpty ? "ok" : "degraded") : "failed"
-        (self.reasons, self.node, self.id, self.cluster) = (reasons, node, id, cluster)
-        (self.mapEpoch, self.backend, self.partitions, self.peers) = (mapEpoch, backend, partitions, peers)
-        (self.keys, self.bytesOnDisk, self.bytesFree) = (keys, bytesOnDisk, bytesFree)
+        self.reasons = reasons
+        self.node = node
+        self.id = id
+        self.cluster = cluster
+        self.mapEpoch = mapEpoch
+        self.backend = backend
+        self.partitions = partitions
+        self.peers = peers
+        self.keys = keys
+        self.bytesOnDisk = bytesOnDisk
+        self.bytesFree = bytesFree
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -184,7 +208,10 @@ package struct VersionDocument: Codable, Hashable, Sendable {
     package var version: String
     package var `protocol`: Int
 
-    package init(version: String, protocol: Int) { (self.version, self.protocol) = (version, `protocol`) }
+    package init(version: String, protocol: Int) {
+        self.version = version
+        self.protocol = `protocol`
+    }
 }
 
 /// `GET /whoami`: the caller's permissions.
@@ -197,7 +224,9 @@ package struct GrantDocument: Codable, Hashable, Sendable {
     package var prefix: String
 
     package init(name: String, rights: String, prefix: String) {
-        (self.name, self.rights, self.prefix) = (name, rights, prefix)
+        self.name = name
+        self.rights = rights
+        self.prefix = prefix
     }
 }
 

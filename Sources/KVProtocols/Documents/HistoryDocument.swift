@@ -18,7 +18,9 @@ package struct HistoryDocument: Codable, Hashable, Sendable {
     package var series: [String: [Double?]]
 
     package init(from: UInt64, stepMs: Int, series: [String: [Double?]]) {
-        (self.from, self.stepMs, self.series) = (from, stepMs, series)
+        self.from = from
+        self.stepMs = stepMs
+        self.series = series
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -38,7 +40,10 @@ package struct DrainPlanDocument: Codable, Hashable, Sendable {
         package var free: UInt64?
 
         package init(node: String, partitions: Int, bytes: UInt64, free: UInt64?) {
-            (self.node, self.partitions, self.bytes, self.free) = (node, partitions, bytes, free)
+            self.node = node
+            self.partitions = partitions
+            self.bytes = bytes
+            self.free = free
         }
     }
 
@@ -54,8 +59,11 @@ package struct DrainPlanDocument: Codable, Hashable, Sendable {
     package var waitingForSpace: ShortageDocument?
 
     package init(partitions: Int, bytes: UInt64, nodes: [Node], short: [String], reason: String?) {
-        (self.partitions, self.bytes, self.nodes) = (partitions, bytes, nodes)
-        (self.short, self.reason) = (short, reason)
+        self.partitions = partitions
+        self.bytes = bytes
+        self.nodes = nodes
+        self.short = short
+        self.reason = reason
     }
 
     private enum CodingKeys: String, CodingKey {

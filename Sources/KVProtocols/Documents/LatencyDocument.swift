@@ -6,7 +6,9 @@ package struct LatencyDocument: Codable, Hashable, Sendable {
         package var p99Nanoseconds: UInt64
 
         package init(count: UInt64, p50Nanoseconds: UInt64, p99Nanoseconds: UInt64) {
-            (self.count, self.p50Nanoseconds, self.p99Nanoseconds) = (count, p50Nanoseconds, p99Nanoseconds)
+            self.count = count
+            self.p50Nanoseconds = p50Nanoseconds
+            self.p99Nanoseconds = p99Nanoseconds
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -27,8 +29,11 @@ package struct LatencyDocument: Codable, Hashable, Sendable {
     package init(
         windowMs: UInt64, commit: Summary?, read: Summary?, journalSync: Summary?, committedOperations: UInt64
     ) {
-        (self.windowMs, self.committedOperations) = (windowMs, committedOperations)
-        (self.commit, self.read, self.journalSync) = (commit, read, journalSync)
+        self.windowMs = windowMs
+        self.committedOperations = committedOperations
+        self.commit = commit
+        self.read = read
+        self.journalSync = journalSync
     }
 
     private enum CodingKeys: String, CodingKey {

@@ -14,8 +14,13 @@ package struct MapDocument: Codable, Hashable, Sendable {
             name: String, id: UInt32, address: String, peerAddress: String, zone: String, draining: Bool,
             publicURL: String? = nil
         ) {
-            (self.name, self.id, self.zone, self.draining) = (name, id, zone, draining)
-            (self.address, self.peerAddress, self.publicURL) = (address, peerAddress, publicURL)
+            self.name = name
+            self.id = id
+            self.zone = zone
+            self.draining = draining
+            self.address = address
+            self.peerAddress = peerAddress
+            self.publicURL = publicURL
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -35,8 +40,11 @@ package struct MapDocument: Codable, Hashable, Sendable {
         @OrNull package var leader: String?
 
         package init(partition: Int, epoch: UInt64, members: [String], previous: [String]?, leader: String?) {
-            (self.partition, self.epoch, self.members) = (partition, epoch, members)
-            (self.previous, self.leader) = (previous, leader)
+            self.partition = partition
+            self.epoch = epoch
+            self.members = members
+            self.previous = previous
+            self.leader = leader
         }
     }
 
@@ -46,7 +54,9 @@ package struct MapDocument: Codable, Hashable, Sendable {
         package var readQuorum: Int
 
         package init(replicas: Int, writeQuorum: Int, readQuorum: Int) {
-            (self.replicas, self.writeQuorum, self.readQuorum) = (replicas, writeQuorum, readQuorum)
+            self.replicas = replicas
+            self.writeQuorum = writeQuorum
+            self.readQuorum = readQuorum
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -67,8 +77,12 @@ package struct MapDocument: Codable, Hashable, Sendable {
     package init(
         cluster: String, clusterID: String? = nil, epoch: UInt64, policy: Policy, nodes: [Node], partitions: [Partition]
     ) {
-        (self.cluster, self.epoch, self.policy) = (cluster, epoch, policy)
-        (self.clusterID, self.nodes, self.partitions) = (clusterID, nodes, partitions)
+        self.cluster = cluster
+        self.epoch = epoch
+        self.policy = policy
+        self.clusterID = clusterID
+        self.nodes = nodes
+        self.partitions = partitions
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -95,7 +109,13 @@ package struct KeyMapDocument: Codable, Hashable, Sendable {
         key: String, slot: Int, partition: Int, epoch: UInt64, primary: String, leader: String?, replicas: [String],
         addresses: [String: String]
     ) {
-        (self.key, self.slot, self.partition, self.epoch) = (key, slot, partition, epoch)
-        (self.primary, self.leader, self.replicas, self.addresses) = (primary, leader, replicas, addresses)
+        self.key = key
+        self.slot = slot
+        self.partition = partition
+        self.epoch = epoch
+        self.primary = primary
+        self.leader = leader
+        self.replicas = replicas
+        self.addresses = addresses
     }
 }

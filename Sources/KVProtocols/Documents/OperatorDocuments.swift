@@ -48,8 +48,12 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package init(
         replicas: Int, writeQuorum: Int, readQuorum: Int, source: Source, nodes: Int, partitionsLeft: Int
     ) {
-        (self.replicas, self.writeQuorum, self.readQuorum) = (replicas, writeQuorum, readQuorum)
-        (self.source, self.nodes, self.partitionsLeft) = (source, nodes, partitionsLeft)
+        self.replicas = replicas
+        self.writeQuorum = writeQuorum
+        self.readQuorum = readQuorum
+        self.source = source
+        self.nodes = nodes
+        self.partitionsLeft = partitionsLeft
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -71,7 +75,10 @@ package struct UpgradeDocument: Codable, Hashable, Sendable {
     package var waitingFor: [String]
 
     package init(level: Int, newest: Int, finished: Bool, waitingFor: [String]) {
-        (self.level, self.newest, self.finished, self.waitingFor) = (level, newest, finished, waitingFor)
+        self.level = level
+        self.newest = newest
+        self.finished = finished
+        self.waitingFor = waitingFor
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -106,7 +113,10 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         package var empty: Bool?
 
         package init(name: String, state: State, mapEpoch: UInt64? = nil, keys: UInt64? = nil) {
-            (self.name, self.state, self.mapEpoch, self.keys) = (name, state, mapEpoch, keys)
+            self.name = name
+            self.state = state
+            self.mapEpoch = mapEpoch
+            self.keys = keys
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -156,8 +166,14 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         cluster: String, done: Bool, needed: Bool, level: Int, nodes: [Node], partitions: Int, incomplete: [Int],
         mustBeOff: [String]
     ) {
-        (self.cluster, self.done, self.needed, self.level) = (cluster, done, needed, level)
-        (self.nodes, self.partitions, self.incomplete, self.mustBeOff) = (nodes, partitions, incomplete, mustBeOff)
+        self.cluster = cluster
+        self.done = done
+        self.needed = needed
+        self.level = level
+        self.nodes = nodes
+        self.partitions = partitions
+        self.incomplete = incomplete
+        self.mustBeOff = mustBeOff
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -204,7 +220,10 @@ package struct AcceptedDocument: Codable, Hashable, Sendable {
     /// `drain`, `undrain`, `remove`, `hand-over` or `compact`.
     package var accepted: String
 
-    package init(node: String, accepted: String) { (self.node, self.accepted) = (node, accepted) }
+    package init(node: String, accepted: String) {
+        self.node = node
+        self.accepted = accepted
+    }
 }
 
 /// `GET /nodes/{name}/dispensable`: whether the node's peers have all its data and can serve without it.
@@ -214,5 +233,8 @@ package struct DispensableDocument: Codable, Hashable, Sendable {
     package var reason: String?
 
     /// - Parameter obstacle: the reason that the node is still needed.
-    package init(obstacle: String?) { (dispensable, reason) = (obstacle == nil, obstacle) }
+    package init(obstacle: String?) {
+        dispensable = obstacle == nil
+        reason = obstacle
+    }
 }

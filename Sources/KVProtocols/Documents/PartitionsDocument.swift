@@ -42,9 +42,15 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
             partition: Int, epoch: UInt64, members: [String], previous: [String]?, leader: String?, synced: Bool,
             lagging: [String], state: State, progress: Progress?
         ) {
-            (self.partition, self.epoch, self.members) = (partition, epoch, members)
-            (self.previous, self.leader, self.synced) = (previous, leader, synced)
-            (self.lagging, self.state, self.progress) = (lagging, state, progress)
+            self.partition = partition
+            self.epoch = epoch
+            self.members = members
+            self.previous = previous
+            self.leader = leader
+            self.synced = synced
+            self.lagging = lagging
+            self.state = state
+            self.progress = progress
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -65,7 +71,10 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var msLeft: Int?
 
         package init(keys: UInt64, keysLeft: UInt64, bytes: UInt64, bytesLeft: UInt64, msLeft: Int?) {
-            (self.keys, self.keysLeft, self.bytes, self.bytesLeft) = (keys, keysLeft, bytes, bytesLeft)
+            self.keys = keys
+            self.keysLeft = keysLeft
+            self.bytes = bytes
+            self.bytesLeft = bytesLeft
             self.msLeft = msLeft
         }
 
@@ -97,9 +106,14 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
             kind: String, node: String?, partitions: Int, partitionsLeft: Int, keys: UInt64, bytes: UInt64,
             runningMs: Int, msLeft: Int?
         ) {
-            (self.kind, self.node, self.partitions) = (kind, node, partitions)
-            (self.partitionsLeft, self.keys, self.bytes) = (partitionsLeft, keys, bytes)
-            (self.runningMs, self.msLeft) = (runningMs, msLeft)
+            self.kind = kind
+            self.node = node
+            self.partitions = partitions
+            self.partitionsLeft = partitionsLeft
+            self.keys = keys
+            self.bytes = bytes
+            self.runningMs = runningMs
+            self.msLeft = msLeft
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -117,6 +131,8 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
     package var partitions: [Partition]
 
     package init(summary: PartitionCountsDocument, work: [Work], partitions: [Partition]) {
-        (self.summary, self.work, self.partitions) = (summary, work, partitions)
+        self.summary = summary
+        self.work = work
+        self.partitions = partitions
     }
 }

@@ -9,7 +9,9 @@ package struct RedundancyDocument: Codable, Hashable, Sendable {
     package var zoneFailures: Int?
 
     package init(copies: Int, nodeFailures: Int, zoneFailures: Int?) {
-        (self.copies, self.nodeFailures, self.zoneFailures) = (copies, nodeFailures, zoneFailures)
+        self.copies = copies
+        self.nodeFailures = nodeFailures
+        self.zoneFailures = zoneFailures
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -24,7 +26,10 @@ package struct UnavailableDocument: Codable, Hashable, Sendable {
     package var reads: Int
     package var writes: Int
 
-    package init(reads: Int, writes: Int) { (self.reads, self.writes) = (reads, writes) }
+    package init(reads: Int, writes: Int) {
+        self.reads = reads
+        self.writes = writes
+    }
 }
 
 /// The partitions that cannot get another replica, and the nodes that lack the disk space for one.

@@ -6,8 +6,10 @@ package struct StateDocument: Codable, Hashable, Sendable {
     package var work: [PartitionsDocument.Work]
 
     package init(health: HealthDocument, nodes: NodesDocument, partitions: PartitionsDocument) {
-        (self.health, self.nodes) = (health, nodes.nodes)
-        (self.partitions, work) = (partitions.partitions, partitions.work)
+        self.health = health
+        self.nodes = nodes.nodes
+        self.partitions = partitions.partitions
+        work = partitions.work
     }
 
     /// The state without the fields that change merely because time passes.

@@ -14,7 +14,10 @@ extension StoreNode {
 
         /// A built-in backend by its type in the configuration file, such as `rocksdb`, or `plugin` with its library.
         public init(type: String, path: String, library: String? = nil, options: [String: OptionValue] = [:]) {
-            (self.type, self.path, self.library, self.options) = (type, path, library, options)
+            self.type = type
+            self.path = path
+            self.library = library
+            self.options = options
         }
 
         /// Your application's own backend, whose type must differ from the built-in ones.

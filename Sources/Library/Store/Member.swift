@@ -22,8 +22,13 @@ extension StoreNode {
             _ name: String, host: String = "127.0.0.1", port: Int = 8001, peerPort: Int = 9001, controlPort: Int = 8000,
             redisPort: Int? = nil, zone: String? = nil
         ) {
-            (self.name, self.host, self.zone) = (name, host, zone)
-            (self.port, self.peerPort, self.controlPort, self.redisPort) = (port, peerPort, controlPort, redisPort)
+            self.name = name
+            self.host = host
+            self.zone = zone
+            self.port = port
+            self.peerPort = peerPort
+            self.controlPort = controlPort
+            self.redisPort = redisPort
         }
     }
 }

@@ -16,8 +16,13 @@ package struct NodeDescription {
         name: String, backend: StoreNode.Backend, policy: ReplicationPolicy, members: [StoreNode.Member],
         listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: OptionValue]
     ) {
-        (self.name, self.backend, self.policy, self.members) = (name, backend, policy, members)
-        (self.listenHost, self.securityDirectory, self.settings) = (listenHost, securityDirectory, settings)
+        self.name = name
+        self.backend = backend
+        self.policy = policy
+        self.members = members
+        self.listenHost = listenHost
+        self.securityDirectory = securityDirectory
+        self.settings = settings
     }
 
     func configuration() throws(StoreNode.Failure) -> ComposedConfiguration {

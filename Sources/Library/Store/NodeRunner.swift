@@ -23,7 +23,10 @@ final class NodeRunner: Sendable {
     private let isRunning = Atomic(false)
 
     init(_ assembly: NodeAssembly, name: String, frontEnd: LocalFrontEnd, logger: Logger) {
-        (self.assembly, self.name, self.frontEnd, self.logger) = (assembly, name, frontEnd, logger)
+        self.assembly = assembly
+        self.name = name
+        self.frontEnd = frontEnd
+        self.logger = logger
     }
 
     func run() async throws(StoreNode.Failure) {

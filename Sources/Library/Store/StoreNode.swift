@@ -27,9 +27,15 @@ public final class StoreNode: Service {
 
         public var errorDescription: String? { description }
 
-        package init(_ description: String) { (self.description, storageError) = (description, nil) }
+        package init(_ description: String) {
+            self.description = description
+            storageError = nil
+        }
 
-        init(_ error: any Error) { (description, storageError) = ("\(error)", error as? StorageError) }
+        init(_ error: any Error) {
+            description = "\(error)"
+            storageError = error as? StorageError
+        }
     }
 
     /// The node's name in its cluster.
@@ -133,7 +139,8 @@ public final class StoreNode: Service {
         guard let node = cluster.node(named: name) else { throw .unknownNode(name, among: cluster.nodes.map(\.name)) }
         var logger = logger
         logger[metadataKey: "kv.node"] = "\(name)"
-        (self.name, configurationJSON) = (name, text)
+        self.name = name
+        configurationJSON = text
         frontEnd = LocalFrontEnd(node: name, hasNoPredecessor: hasNoPredecessor)
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(

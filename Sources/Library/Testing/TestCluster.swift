@@ -96,7 +96,9 @@ public actor TestCluster {
             return try StoreNode(description, hasNoPredecessor: true, logger: logger)
         }
         store = try StoreClient(members.map { "\($0.host):\($0.port)" })
-        (self.members, self.ports, self.directory) = (members, ports, directory)
+        self.members = members
+        self.ports = ports
+        self.directory = directory
     }
 
     /// Stops a node gracefully, and keeps its data. Does nothing if it is stopped.

@@ -5,5 +5,8 @@ package struct BackendLabel: Hashable, Sendable {
     /// The backend's own name. It differs from `type` only for a plugin, which chooses it.
     package var name: String
 
-    package init(type: String, name: String? = nil) { (self.type, self.name) = (type, name ?? type) }
+    package init(type: String, name: String? = nil) {
+        self.type = type
+        self.name = name ?? type
+    }
 }

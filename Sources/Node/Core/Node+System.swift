@@ -34,7 +34,9 @@ final class SystemAccess: SystemPartition {
     private let addresses = Mutex(PeerAddressBook())
 
     init(core: CoreLoop, board: SystemStatusBoard, network: PeerNetwork) {
-        (self.core, self.board, self.network) = (core, board, network)
+        self.core = core
+        self.board = board
+        self.network = network
     }
 
     var status: SystemStatus { board.status }

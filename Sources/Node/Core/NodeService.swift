@@ -302,7 +302,9 @@ public struct NodeStatus: Hashable, Sendable {
         package var durations: DurationHistogram
 
         package init(name: String, help: String, durations: DurationHistogram) {
-            (self.name, self.help, self.durations) = (name, help, durations)
+            self.name = name
+            self.help = help
+            self.durations = durations
         }
     }
 

@@ -58,7 +58,8 @@ struct BatchEndpoint: FastPath {
         init(_ text: Substring?, _ service: KeyService) throws(Problem) {
             let query = try QueryParameters(text, known: ["timeout", "node", "stream"])
             try query.checkNode(service)
-            (timeout, isStreamed) = (try query.timeout(), try query.boolean("stream") ?? false)
+            timeout = try query.timeout()
+            isStreamed = try query.boolean("stream") ?? false
         }
     }
 

@@ -46,14 +46,20 @@ struct KeyRequest {
         default:
             throw .methodNotAllowed("GET, HEAD, PUT, DELETE" + (KeyRequest.isIncrement(rest) ? ", POST" : ""))
         }
-        (accept, ifMatch, ifNoneMatch) = (head.accept, head.ifMatch, head.ifNoneMatch)
+        accept = head.accept
+        ifMatch = head.ifMatch
+        ifNoneMatch = head.ifNoneMatch
         mediaType = verb == .put ? head.mediaType : nil
         key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
         // The service checks this too, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         formsHaveTags = service.level >= ClusterLevel.formTags
         if let plain = KeyRequest.plainTimeout(in: head.query) {
-            (timeout, isLocal, isTraced, ttl, expiresAt) = (plain, false, false, nil, nil)
+            timeout = plain
+            isLocal = false
+            isTraced = false
+            ttl = nil
+            expiresAt = nil
             return
         }
         let own =

@@ -55,7 +55,8 @@ struct NamedOperation: Sendable {
         if keepsExpiry, name != "put" || members.ttl != nil {
             throw json.error("only a put without \"ttl\" accepts \"keep_ttl\"", at: start)
         }
-        (self.name, self.key) = (name, key)
+        self.name = name
+        self.key = key
         switch (name, value) {
         case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(members.ttl))
         case ("get", nil): operation = .get(key)

@@ -52,7 +52,9 @@ struct ValueBody {
     }
 
     private init(value: [UInt8], ttl: Double?, keepsExpiry: Bool) {
-        (self.value, self.ttl, self.keepsExpiry) = (value, ttl, keepsExpiry)
+        self.value = value
+        self.ttl = ttl
+        self.keepsExpiry = keepsExpiry
     }
 
     private static func parse(_ buffer: ByteBuffer) throws(Problem) -> ValueBody {

@@ -21,7 +21,10 @@ package struct LeadershipEnd: Hashable, Sendable {
     /// The epoch of the partition's membership.
     package let epoch: UInt64
 
-    package init(ballot: Ballot, epoch: UInt64) { (self.ballot, self.epoch) = (ballot, epoch) }
+    package init(ballot: Ballot, epoch: UInt64) {
+        self.ballot = ballot
+        self.epoch = epoch
+    }
 }
 
 package enum ApplicationReply: Hashable, Sendable {

@@ -7,7 +7,10 @@ public struct BackupCursor: Hashable, Sendable {
     /// The number of records before this position.
     public var offset: UInt64
 
-    public init(scan: Version, offset: UInt64) { (self.scan, self.offset) = (scan, offset) }
+    public init(scan: Version, offset: UInt64) {
+        self.scan = scan
+        self.offset = offset
+    }
 
     /// Starts a scan for a client with write permission. No scan has this name, so a leader of an older release
     /// replies `.lost`.
@@ -34,7 +37,10 @@ public struct BackupRequest: Hashable, Sendable {
 
     /// Acknowledges all records before `cursor`.
     public init(id: UInt64, prefix: [UInt8], cursor: BackupCursor?) {
-        (self.id, self.prefix, self.cursor, acknowledged) = (id, prefix, cursor, cursor?.offset ?? 0)
+        self.id = id
+        self.prefix = prefix
+        self.cursor = cursor
+        acknowledged = cursor?.offset ?? 0
     }
 }
 
@@ -64,7 +70,9 @@ public struct BackupReply: Hashable, Sendable {
     public var next: BackupCursor?
 
     public init(_ state: State, records: [KeyRecord] = [], next: BackupCursor? = nil) {
-        (self.state, self.records, self.next) = (state, records, next)
+        self.state = state
+        self.records = records
+        self.next = next
     }
 
     /// The approximate memory of a record, in bytes. All limits of backups use this measure.

@@ -14,7 +14,8 @@ package struct Expiration: Hashable, Sendable {
     package let value: [UInt8]
 
     package init(key: Key, expiresAt: UInt64, value: @autoclosure () -> [UInt8]?) {
-        (self.key, self.expiresAt) = (key, expiresAt)
+        self.key = key
+        self.expiresAt = expiresAt
         self.value = key.bytes.count > Self.longKeyBytes ? Array((value() ?? []).prefix(Self.valueBytes)) : []
     }
 

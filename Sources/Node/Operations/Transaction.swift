@@ -13,7 +13,10 @@ public struct Transaction: Hashable, Sendable {
         public var key: Key
         public var expectation: Expectation
 
-        public init(_ key: Key, _ expectation: Expectation) { (self.key, self.expectation) = (key, expectation) }
+        public init(_ key: Key, _ expectation: Expectation) {
+            self.key = key
+            self.expectation = expectation
+        }
 
         /// - Parameter live: the key's record; `nil` when it has no value, or an expired one.
         @inlinable public func holds(for live: Record?) -> Bool {
@@ -45,7 +48,9 @@ public struct Transaction: Hashable, Sendable {
     package var isRemoval = false
 
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {
-        (self.tests, self.then, self.otherwise) = (tests, then, otherwise)
+        self.tests = tests
+        self.then = then
+        self.otherwise = otherwise
         var (inputs, overwritten): (Set<Key>, [Key]) = (Set(tests.lazy.map(\.key)), [])
         func note(_ operation: Operation) {
             if case .put(let key, _, let expiresAt, .none) = operation, expiresAt != Operation.keptExpiry {

@@ -49,9 +49,13 @@ struct BackupScan: Sendable {
         _ request: BackupRequest, name: Version, cut: BackupCut, after position: Key?, rank: BackupRank,
         maximumUnsentBytes: Int
     ) {
-        (self.rank, self.maximumUnsentBytes) = (rank, maximumUnsentBytes)
-        (id, prefix) = (request.id, request.prefix)
-        (self.name, self.cut, self.position) = (name, cut, position)
+        self.rank = rank
+        self.maximumUnsentBytes = maximumUnsentBytes
+        id = request.id
+        prefix = request.prefix
+        self.name = name
+        self.cut = cut
+        self.position = position
     }
 
     /// Whether the scan holds records or may still queue some.

@@ -9,7 +9,9 @@ public struct ChangeHistory: Hashable, Sendable {
     public var ends: [Version]
 
     public init(floor: Version, changes: [ChosenChange], ends: [Version]) {
-        (self.floor, self.changes, self.ends) = (floor, changes, ends)
+        self.floor = floor
+        self.changes = changes
+        self.ends = ends
     }
 }
 

@@ -29,7 +29,10 @@ struct RangeSums: Sendable {
         var state: State
 
         init(last: Key?, sum: UInt64, count: Int, state: State = .trusted) {
-            (self.last, self.sum, self.count, self.state) = (last, sum, count, state)
+            self.last = last
+            self.sum = sum
+            self.count = count
+            self.state = state
             head = KeyHead(last?.bytes ?? [])
         }
     }

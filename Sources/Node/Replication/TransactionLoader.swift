@@ -14,7 +14,8 @@ struct TransactionLoader {
 
     /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
     init(_ transaction: Transaction, wall: UInt64) {
-        (self.transaction, self.wall) = (transaction, wall)
+        self.transaction = transaction
+        self.wall = wall
         for case .get(let key) in transaction.then { readKeys.insert(key) }
         for case .get(let key) in transaction.otherwise { readKeys.insert(key) }
     }

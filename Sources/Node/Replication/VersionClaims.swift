@@ -13,7 +13,9 @@ public struct VersionClaim: Hashable, Sendable {
     public var versions: UInt64
 
     public init(keys: [Key], buckets: UInt64, versions: UInt64) {
-        (self.keys, self.buckets, self.versions) = (keys, buckets, versions)
+        self.keys = keys
+        self.buckets = buckets
+        self.versions = versions
     }
 
     /// The claim that this store would make. One lookup per key, whose result is passed to `note`.

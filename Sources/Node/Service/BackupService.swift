@@ -15,7 +15,10 @@ package final class BackupService: Sendable {
     private let rules: RequestRules
     private let pages = ReadQueue(concurrency: 16)
 
-    init(node: any NodeService, rules: RequestRules) { (self.node, self.rules) = (node, rules) }
+    init(node: any NodeService, rules: RequestRules) {
+        self.node = node
+        self.rules = rules
+    }
 
     package func map() async throws(ServiceError) -> ClusterMap {
         if let map = await node.clusterMap() { return map }

@@ -59,7 +59,10 @@ package final class BatchRun: Sendable {
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
         deadline: BatchDeadline, lease: MemoryLease, onResult: ReaderBatches.Release?
     ) {
-        (self.node, self.operations, self.deadline, self.lease) = (node, operations, deadline, lease)
+        self.node = node
+        self.operations = operations
+        self.deadline = deadline
+        self.lease = lease
         self.onResult = onResult
         let (firsts, successors) = isOrdered ? Self.chains(of: operations) : (Array(operations.indices), [])
         self.successors = successors

@@ -44,7 +44,9 @@ public final class KeyService: Sendable {
         frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
     ) {
         self.frontEndMetrics = frontEndMetrics
-        (self.node, self.now, name) = (node, now, node.name)
+        self.node = node
+        self.now = now
+        name = node.name
         rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, now: now)
         backups = BackupService(node: node, rules: rules)
         responses = MemoryBudget(limit: maximumResponseBytes)

@@ -25,7 +25,10 @@ package struct Listing: Sendable {
     private var skipped = false
 
     init(_ query: ListingQuery, from node: any NodeService) async {
-        (prefix, delimiter, preview, after) = (query.prefix, query.delimiter, query.preview, query.after)
+        prefix = query.prefix
+        delimiter = query.delimiter
+        preview = query.preview
+        after = query.after
         for _ in 0..<Self.maximumRounds {
             let request = ListRequest(
                 prefix: prefix, after: after, limit: query.limit - count, values: query.values,

@@ -20,7 +20,12 @@ package struct ListingQuery: Sendable {
         preview: Int? = nil, isLocal: Bool = false, range: KeyRange = .all
     ) {
         self.range = range
-        (self.prefix, self.delimiter, self.limit, self.after) = (prefix, delimiter, limit, after)
-        (self.values, self.preview, self.isLocal) = (values, preview, isLocal)
+        self.prefix = prefix
+        self.delimiter = delimiter
+        self.limit = limit
+        self.after = after
+        self.values = values
+        self.preview = preview
+        self.isLocal = isLocal
     }
 }

@@ -48,7 +48,9 @@ struct PrefixScan: Sendable {
     /// - Parameter timeout: in milliseconds.
     init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scans: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
-        (self.node, self.prefix, self.scans) = (node, prefix, scans)
+        self.node = node
+        self.prefix = prefix
+        self.scans = scans
         self.range = range
         lastPage = now + limit / 5
         lastDelete = now + limit / 2

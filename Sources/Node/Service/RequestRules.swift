@@ -17,7 +17,8 @@ final class RequestRules: Sendable {
     private let now: @Sendable () -> UInt64
 
     init(node: any NodeService, maximumRedisValueLength: Int, now: @escaping @Sendable () -> UInt64) {
-        (self.node, self.now) = (node, now)
+        self.node = node
+        self.now = now
         valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
 

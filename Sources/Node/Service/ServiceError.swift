@@ -27,7 +27,10 @@ public struct ServiceError: Error, Hashable, Sendable {
     /// Can quote keys, which the front end must escape. Never contains a value.
     package let message: String
 
-    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
 
     /// A failed read of the node's own replica.
     init(_ error: StorageError, node: String) {

@@ -39,7 +39,8 @@ public final class Ballast: Sendable {
     private let measured = Mutex<Measurement?>(nil)
 
     init(_ disk: any StorageDisk, folder: String, pieceBytes: Int = Reserves.standardUnit) {
-        (self.disk, self.pieceBytes) = (disk, pieceBytes)
+        self.disk = disk
+        self.pieceBytes = pieceBytes
         path = "\(folder)/.kv/ballast"
     }
 

@@ -9,7 +9,10 @@ final class CommitTimer: StorageBackend {
     private let clock: NodeClock
     private let measured = Mutex<Totals>((DurationHistogram(), 0))
 
-    init(_ backend: any StorageBackend, clock: NodeClock) { (self.backend, self.clock) = (backend, clock) }
+    init(_ backend: any StorageBackend, clock: NodeClock) {
+        self.backend = backend
+        self.clock = clock
+    }
 
     var totals: Totals { measured.locked { $0 } }
 

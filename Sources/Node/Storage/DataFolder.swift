@@ -76,14 +76,16 @@ public final class DataFolder: Sendable {
                 guard let newIdentity else {
                     throw StorageError(.foreign, "the directory contains no node data", path: path)
                 }
-                (found, isNew) = (FolderMark(type: backendType, identity: newIdentity), true)
+                found = FolderMark(type: backendType, identity: newIdentity)
+                isNew = true
                 try DataFolder.write(found, into: hidden, disk)
             }
         } catch {
             lock.release()
             throw error
         }
-        (identity, level) = (found.identity, found.level)
+        identity = found.identity
+        level = found.level
         mark = Mutex(found)
         if newIdentity != nil { ballast.resume() }
     }

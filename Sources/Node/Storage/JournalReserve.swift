@@ -18,11 +18,15 @@ struct JournalReserve {
 
     /// Adopts the file of an earlier process, if it has one of the lengths.
     init(_ files: JournalFolder, lengths: ClosedRange<Int>) throws(StorageError) {
-        (self.files, longest) = (files, lengths.upperBound)
-        (length, wantedLength) = (lengths.lowerBound, lengths.lowerBound)
+        self.files = files
+        longest = lengths.upperBound
+        length = lengths.lowerBound
+        wantedLength = lengths.lowerBound
         for name in try files.names() where name.hasPrefix(Self.name) {
             if name == Self.name, let found = try usableLength(in: lengths) {
-                (isPresent, length, wantedLength) = (true, found, found)
+                isPresent = true
+                length = found
+                wantedLength = found
             } else {
                 try files.remove(name)
             }

@@ -27,11 +27,17 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var entryBytes: Int
 
         init(_ journal: Journal) {
-            (durable, syncs, segments, bytes) = (journal.durable, journal.syncs, journal.segmentCount, journal.bytes)
-            (allocatedRoom, spareBytes) = (journal.allocatedRoom, journal.spareBytes)
-            (reserveRoom, missingSpareBytes) = (journal.reserveRoom, journal.missingSpareBytes)
+            durable = journal.durable
+            syncs = journal.syncs
+            segments = journal.segmentCount
+            bytes = journal.bytes
+            allocatedRoom = journal.allocatedRoom
+            spareBytes = journal.spareBytes
+            reserveRoom = journal.reserveRoom
+            missingSpareBytes = journal.missingSpareBytes
             reserveCapacity = journal.reserveCapacity
-            (missingReserveBytes, entryBytes) = (journal.missingReserveBytes, journal.entryBytes)
+            missingReserveBytes = journal.missingReserveBytes
+            entryBytes = journal.entryBytes
         }
     }
 

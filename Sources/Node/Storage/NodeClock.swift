@@ -7,7 +7,8 @@ package struct NodeClock: Sendable {
     package init(
         monotonicNanoseconds: @escaping @Sendable () -> UInt64, wallMilliseconds: @escaping @Sendable () -> UInt64
     ) {
-        (self.monotonicNanoseconds, self.wallMilliseconds) = (monotonicNanoseconds, wallMilliseconds)
+        self.monotonicNanoseconds = monotonicNanoseconds
+        self.wallMilliseconds = wallMilliseconds
     }
 
     package static let system = NodeClock(

@@ -70,7 +70,8 @@ struct StorageManifest: Sendable {
         guard reader.integer(UInt8.self) == Self.format, let position = reader.integer(UInt64.self),
             let seed = reader.integer(UInt64.self)
         else { return nil }
-        (self.position, self.seed) = (position, seed)
+        self.position = position
+        self.seed = seed
         entries = [Entry](repeating: Entry(), count: partitions)
         while !reader.isAtEnd {
             guard let partition = reader.integer(UInt16.self), Int(partition) < partitions,

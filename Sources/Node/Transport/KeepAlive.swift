@@ -13,7 +13,8 @@ struct KeepAlive {
         let silence: TimeAmount
 
         init(_ settings: PeerNetworkSettings) {
-            (ping, silence) = (TimeAmount(settings.ping * 3 / 4), TimeAmount(settings.silence))
+            ping = TimeAmount(settings.ping * 3 / 4)
+            silence = TimeAmount(settings.silence)
         }
 
         var idleDialerPing: TimeAmount { .nanoseconds(silence.nanoseconds / 2) }

@@ -13,7 +13,10 @@ struct PeerBoots {
     /// Includes the counters of callers, which are the processes that connect to this node.
     private(set) var highest: UInt64
 
-    init(_ boot: UInt64) { (confirmed, highest) = (boot, boot) }
+    init(_ boot: UInt64) {
+        confirmed = boot
+        highest = boot
+    }
 
     /// - Parameters:
     ///   - reached: the boot counter on the established connection to the peer's address.

@@ -32,7 +32,11 @@ public struct JournalMark: Hashable, Sendable, Codable {
     public var position: UInt64
 
     public init(node: NodeID, incarnation: UInt64, boot: UInt64, nonce: UInt64, position: UInt64) {
-        (self.node, self.incarnation, self.boot, self.nonce, self.position) = (node, incarnation, boot, nonce, position)
+        self.node = node
+        self.incarnation = incarnation
+        self.boot = boot
+        self.nonce = nonce
+        self.position = position
     }
 
     /// A new ID or incarnation voids all earlier marks.

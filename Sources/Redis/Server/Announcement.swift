@@ -20,7 +20,10 @@ final class Announcement {
     private var abandonedBytes: Int = 0
 
     init(_ kind: Kind, of topics: [Topic], quota: SubscriptionQuota, confirmations: Bytes) {
-        (self.kind, self.topics, self.quota, self.confirmations) = (kind, topics, quota, confirmations)
+        self.kind = kind
+        self.topics = topics
+        self.quota = quota
+        self.confirmations = confirmations
     }
 
     /// - Parameter onDone: not called if the announcement is already done when this returns.

@@ -14,7 +14,9 @@ struct Credentials {
     private(set) var hasAuthenticated: Bool
 
     init(access: AccessControl?, prefix: Bytes, readers: ConnectionLimit) {
-        (self.access, self.prefix, self.readers) = (access, prefix, readers)
+        self.access = access
+        self.prefix = prefix
+        self.readers = readers
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
 

@@ -25,7 +25,8 @@ struct InfoCommand {
         let isAll: Bool = !wanted.isDisjoint(with: ["all", "everything"])
         let isDefault: Bool = wanted.isEmpty || wanted.contains("default")
         sections = Section.allCases.filter { isAll || isDefault && $0 != .commandstats || wanted.contains($0.rawValue) }
-        (self.listener, isSentinel) = (listener, session.activity.isSentinelClient)
+        self.listener = listener
+        isSentinel = session.activity.isSentinelClient
     }
 
     /// Health checks use INFO too, so it does not wait for key counts while there is no leader.

@@ -58,9 +58,16 @@ final class Listener: ClientHost {
         guard let layout = KeyLayout(database: settings.database) else {
             throw StorageError(.invalid, "a Redis database name must have 1 to 32 of the characters a-z0-9_-")
         }
-        (self.settings, self.layout, self.node, self.access) = (settings, layout, node, access)
-        (self.metrics, self.loop, self.logger, self.clock) = (metrics, loop, logger, clock)
-        (startedAt, master) = (clock() / 1_000_000, NamedMaster(own: settings.address))
+        self.settings = settings
+        self.layout = layout
+        self.node = node
+        self.access = access
+        self.metrics = metrics
+        self.loop = loop
+        self.logger = logger
+        self.clock = clock
+        startedAt = clock() / 1_000_000
+        master = NamedMaster(own: settings.address)
     }
 
     func start() {

@@ -55,9 +55,14 @@ package struct ListenerSettings: Sendable {
         valueBytes: @autoclosure @escaping @Sendable () -> Int,
         maximumConnections: Int, bufferBytes: Int = 256 << 20
     ) {
-        (self.host, self.port, self.address, self.database) = (host, port, address, database)
-        (self.timeoutMilliseconds, valueLimit) = (timeoutMilliseconds, valueBytes)
-        (self.maximumConnections, self.bufferBytes) = (maximumConnections, bufferBytes)
+        self.host = host
+        self.port = port
+        self.address = address
+        self.database = database
+        self.timeoutMilliseconds = timeoutMilliseconds
+        valueLimit = valueBytes
+        self.maximumConnections = maximumConnections
+        self.bufferBytes = bufferBytes
     }
 
     func forClient(sender: UInt64) -> DatabaseClient.Settings {

@@ -43,7 +43,9 @@ final class Pipeline {
 
     /// - Parameter onProgress: called when a result has arrived.
     init(listener: Listener, session: Session, onProgress: @escaping () -> Void) {
-        (self.listener, self.session, self.onProgress) = (listener, session, onProgress)
+        self.listener = listener
+        self.session = session
+        self.onProgress = onProgress
     }
 
     var isEmpty: Bool { actions.isEmpty }

@@ -24,8 +24,15 @@ package struct RedisServer: Service {
         access: AccessControl?, metrics: ListenerMetrics, audit: AuditTrail, loop: any EventLoop, logger: Logger,
         bindError: @escaping @Sendable (Int32) -> any Error
     ) {
-        (self.settings, self.node, self.certificates, self.access) = (settings, node, certificates, access)
-        (self.metrics, self.audit, self.loop, self.logger, self.bindError) = (metrics, audit, loop, logger, bindError)
+        self.settings = settings
+        self.node = node
+        self.certificates = certificates
+        self.access = access
+        self.metrics = metrics
+        self.audit = audit
+        self.loop = loop
+        self.logger = logger
+        self.bindError = bindError
     }
 
     /// Serves until graceful shutdown or cancellation, and then finishes the commands in progress.

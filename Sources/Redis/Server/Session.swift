@@ -27,7 +27,10 @@ final class Session {
     private var credentials: Credentials
 
     init(id: Int, listener: Listener, connection: Connection) {
-        (self.id, self.listener, createdAt, address) = (id, listener, listener.now, connection.address)
+        self.id = id
+        self.listener = listener
+        createdAt = listener.now
+        address = connection.address
         credentials = Credentials(
             access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections)
         topics = SubscriptionState(client: listener.client, subscriber: connection)

@@ -15,7 +15,10 @@ struct SubscriptionState {
     private(set) var bytes = 0
     private(set) var patternCount: Int = 0
 
-    init(client: DatabaseClient, subscriber: Connection) { (self.client, self.subscriber) = (client, subscriber) }
+    init(client: DatabaseClient, subscriber: Connection) {
+        self.client = client
+        self.subscriber = subscriber
+    }
 
     var count: Int { topics.count }
 

@@ -24,7 +24,8 @@ package final class CertificateGate: Sendable {
         members: @escaping @Sendable () async -> [NodeInfo] = { [] },
         exception: @escaping @Sendable (RequestContext) throws -> Exception? = { _ in nil }
     ) {
-        (self.members, self.exception) = (members, exception)
+        self.members = members
+        self.exception = exception
     }
 
     /// Checks a request that has a certificate and no token.

@@ -104,5 +104,9 @@ final class FastRoute: Sendable {
     /// The index of the route's label in the metrics.
     let label: Int
 
-    init(route: Route, path: any FastPath, label: Int) { (self.route, self.path, self.label) = (route, path, label) }
+    init(route: Route, path: any FastPath, label: Int) {
+        self.route = route
+        self.path = path
+        self.label = label
+    }
 }

@@ -28,8 +28,14 @@ final class ServerCommons: Sendable {
         cluster: ClusterGuard = ClusterGuard(), gate: CertificateGate = CertificateGate(),
         deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false }
     ) {
-        (self.limits, self.hosts, self.metrics, self.security) = (limits, hosts, metrics, security)
-        (self.responses, self.bodies, self.cluster, self.gate) = (responses, bodies, cluster, gate)
+        self.limits = limits
+        self.hosts = hosts
+        self.metrics = metrics
+        self.security = security
+        self.responses = responses
+        self.bodies = bodies
+        self.cluster = cluster
+        self.gate = gate
         self.deliverAudit = deliverAudit
         readerConnections = ConnectionLimit(limits.maximumConnections)
     }

@@ -22,7 +22,10 @@ package final class ConnectionLimit: Sendable {
         package let reader: String
         private let limit: ConnectionLimit
 
-        fileprivate init(_ limit: ConnectionLimit, _ reader: String) { (self.limit, self.reader) = (limit, reader) }
+        fileprivate init(_ limit: ConnectionLimit, _ reader: String) {
+            self.limit = limit
+            self.reader = reader
+        }
 
         deinit { limit.shares.locked { $0.add(-1, for: reader) } }
     }

@@ -44,7 +44,10 @@ public final class MemoryLease: Sendable {
     private let size = Mutex(0)
 
     /// - Parameter reader: see `Shares`.
-    package init(_ budget: MemoryBudget, reader: String? = nil) { (self.budget, self.reader) = (budget, reader) }
+    package init(_ budget: MemoryBudget, reader: String? = nil) {
+        self.budget = budget
+        self.reader = reader
+    }
 
     deinit { settle(at: 0) }
 

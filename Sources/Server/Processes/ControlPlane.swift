@@ -32,7 +32,8 @@ final class ControlPlane: Sendable {
         settings.expectsCluster = peers.exist
         self.settings = settings
         mayFound = cluster.isFounder(node)
-        (self.cluster, self.node) = (cluster, node)
+        self.cluster = cluster
+        self.node = node
         // A StatefulSet restarts its pods from the last to the first. A host application may be deployed in any order.
         let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rollout = RolloutGate(next: host == nil ? earlier.last?.name : Rollout.anyNode, heartbeat: cluster.heartbeat)

@@ -15,7 +15,8 @@ extension ControllerSettings {
             failAfterMilliseconds: cluster.failAfter.milliseconds,
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
-        (allowsBootstrap, isolatesZones) = (cluster.allowBootstrap, cluster.isolateZones)
+        allowsBootstrap = cluster.allowBootstrap
+        isolatesZones = cluster.isolateZones
         isNetworked = cluster.nodes.contains { !$0.advertise.isLoopback }
         isSecured = cluster.securityFolder != nil
         firstControlAddress = cluster.controlAddresses[0].description

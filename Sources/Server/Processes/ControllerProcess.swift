@@ -24,7 +24,9 @@ package struct ControllerProcess {
                 description: "cannot start a separate controller: the configuration embeds it in the nodes. "
                     + "Run `kv node` on each machine instead")
         }
-        (self.cluster, self.configuration, self.engines) = (cluster, configuration, engines)
+        self.cluster = cluster
+        self.configuration = configuration
+        self.engines = engines
         logger = ProcessLog.logger(configuration.log)
     }
 

@@ -10,7 +10,10 @@ package struct Enrollment: Hashable, Sendable, Codable {
     /// The control addresses at the time of joining, for use while the node has no cluster map.
     package let controllers: [String]
 
-    package init(ticket: JoinTicket, controllers: [String]) { (self.ticket, self.controllers) = (ticket, controllers) }
+    package init(ticket: JoinTicket, controllers: [String]) {
+        self.ticket = ticket
+        self.controllers = controllers
+    }
 
     /// Also holds the node's configuration and certificates.
     package static func directory(in dataDirectory: String) -> String { "\(dataDirectory)/.kv/join" }

@@ -20,7 +20,9 @@ struct EnrollmentReport: HeartbeatContributor {
         _ cluster: ClusterConfiguration, dataDirectory: String, access: AccessControl?, audit: AuditTrail,
         logger: Logger
     ) throws(StorageError) {
-        (self.access, self.audit, self.logger) = (access, audit, logger)
+        self.access = access
+        self.audit = audit
+        self.logger = logger
         ticket = try Enrollment.read(in: dataDirectory)?.ticket
         peers = KnownPeers(dataDirectory: dataDirectory)
         clusterID = SavedIdentifier(clusterIDIn: dataDirectory)

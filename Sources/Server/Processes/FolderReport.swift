@@ -10,7 +10,10 @@ package struct FolderReport {
     let path: String
     let isNew: Bool
 
-    init(_ folder: DataFolder) { (path, isNew) = (folder.path, folder.isNew) }
+    init(_ folder: DataFolder) {
+        path = folder.path
+        isNew = folder.isNew
+    }
 
     /// Examines a data directory before any process has opened it.
     init(path: String) {

@@ -46,8 +46,12 @@ package struct NodeAssembly: Service {
         cluster: ClusterConfiguration, configuration: NodeConfiguration, owner: ServerOwner, logger: Logger,
         engines: [BackendFactory] = BackendRegistry.standard, arguments: [String]? = nil
     ) {
-        (self.cluster, self.configuration, self.owner) = (cluster, configuration, owner)
-        (self.logger, self.engines, self.arguments) = (logger, engines, arguments)
+        self.cluster = cluster
+        self.configuration = configuration
+        self.owner = owner
+        self.logger = logger
+        self.engines = engines
+        self.arguments = arguments
         budget = ResourceBudget(
             MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
             isGuest: owner.host != nil, logger: logger)

@@ -45,7 +45,8 @@ struct ResourceBudget: Sendable {
         self.demand = demand
         machineBytes = machine.bytes.map { $0 / divisors.memory }
         memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineBytes)
-        (files, self.isGuest) = (machine.files / divisors.files, isGuest)
+        files = machine.files / divisors.files
+        self.isGuest = isGuest
     }
 
     /// The connection limit of one HTTP port. Additional connections wait until one closes, whereas a server that runs

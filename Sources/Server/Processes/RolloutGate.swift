@@ -18,7 +18,10 @@ final class RolloutGate: HeartbeatContributor {
     private let confirmation: Duration
     private let state: Mutex<State> = Mutex(State())
 
-    init(next: String?, heartbeat: Duration) { (rollout, confirmation) = (Rollout(next: next), heartbeat * 2) }
+    init(next: String?, heartbeat: Duration) {
+        rollout = Rollout(next: next)
+        confirmation = heartbeat * 2
+    }
 
     /// `nil` once the gate is open.
     var obstacle: String? { state.locked { $0.openFor == nil ? $0.obstacle : nil } }

@@ -47,7 +47,8 @@ public struct TokenFile: Sendable {
             throw SecurityError(path: path, "cannot be read: \(error.reason)")
         }
         entries = content.tokens
-        (revoked, changed) = (content.revoked ?? [], content.changed)
+        revoked = content.revoked ?? []
+        changed = content.changed
         var seen: Set<String> = []
         for entry in entries {
             guard AccessToken.isName(entry.name), seen.insert(entry.name).inserted else {

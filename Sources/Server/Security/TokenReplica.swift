@@ -57,6 +57,8 @@ extension TokenFile.Entry {
     init?(_ token: TokenLedger.Token) {
         guard let rights = Grant.Rights(rawValue: token.rights) else { return nil }
         self.rights = rights
-        (name, sha256, prefix) = (token.name, token.sha256, token.prefix)
+        name = token.name
+        sha256 = token.sha256
+        prefix = token.prefix
     }
 }

@@ -9,7 +9,9 @@ struct KeyReader: Sendable {
     let node: String?
 
     init(_ target: TargetOptions, node: String? = nil) {
-        (client, self.target, self.node) = (target.client(node: node), target, node)
+        client = target.client(node: node)
+        self.target = target
+        self.node = node
     }
 
     /// The cursor of a listing or prefix request that continues after `key`.

@@ -36,7 +36,10 @@ struct ClusterTokens: TokenStore {
     private let target: TargetOptions
     private let client: CommandClient
 
-    init(_ target: TargetOptions) { (self.target, client) = (target, target.controller()) }
+    init(_ target: TargetOptions) {
+        self.target = target
+        client = target.controller()
+    }
 
     func list() async throws -> [TokensDocument.Token] {
         try await client.document("/tokens", as: TokensDocument.self).tokens

@@ -17,7 +17,8 @@ struct ExportReader: ImportSource {
 
     /// - Parameter leaseMilliseconds: the TTL for keys with an etcd lease.
     init(_ json: JSONStream, leaseMilliseconds: UInt64?) {
-        (self.json, self.leaseMilliseconds) = (json, leaseMilliseconds)
+        self.json = json
+        self.leaseMilliseconds = leaseMilliseconds
     }
 
     mutating func next() throws -> ImportItem? {

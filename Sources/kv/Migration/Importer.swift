@@ -34,7 +34,10 @@ struct Importer {
         }
     }
 
-    private init(_ writer: ImportWriter, _ report: ImportReport) { (self.writer, self.report) = (writer, report) }
+    private init(_ writer: ImportWriter, _ report: ImportReport) {
+        self.writer = writer
+        self.report = report
+    }
 
     private mutating func add(_ item: ImportItem, _ requests: inout Requests) async throws {
         switch item {

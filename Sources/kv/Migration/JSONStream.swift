@@ -11,7 +11,10 @@ struct JSONStream {
     private var position = 0
     private(set) var line = 1
 
-    init(_ input: TextInput, name: String) { (self.input, self.name) = (input, name) }
+    init(_ input: TextInput, name: String) {
+        self.input = input
+        self.name = name
+    }
 
     /// Skips white space and byte order marks, which concatenated files also have in the middle. `nil` at the end.
     mutating func peek() throws -> Unicode.Scalar? {

@@ -11,8 +11,10 @@ package struct BackupSupport: Codable, Sendable {
     package let level: Int?
 
     package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool, level: Int) {
-        (self.partitions, self.level) = (partitions, level)
-        (self.isAvailable, self.mayRaiseVersions) = (isAvailable, mayRaiseVersions)
+        self.partitions = partitions
+        self.level = level
+        self.isAvailable = isAvailable
+        self.mayRaiseVersions = mayRaiseVersions
     }
 
     private enum CodingKeys: String, CodingKey {

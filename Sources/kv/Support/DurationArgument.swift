@@ -14,7 +14,10 @@ struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringC
     private let microseconds: Int
     let description: String
 
-    init(seconds: Int) { (microseconds, description) = (seconds * 1_000_000, "\(seconds)s") }
+    init(seconds: Int) {
+        microseconds = seconds * 1_000_000
+        description = "\(seconds)s"
+    }
 
     init?(argument: String) {
         let bare = Double(argument).map { $0 * Unit.microseconds }

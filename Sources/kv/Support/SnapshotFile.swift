@@ -10,7 +10,8 @@ struct SnapshotInput {
     /// A file, or standard input for `-`.
     init(_ path: String) throws(CommandFailure) {
         if path == "-" {
-            (descriptor, name) = (STDIN_FILENO, "standard input")
+            descriptor = STDIN_FILENO
+            name = "standard input"
             return
         }
         name = path

@@ -18,7 +18,8 @@ final class ClusterWatcher: Sendable {
 
     /// - Throws: `SecurityError`
     init(cluster: ClusterConfiguration, processes: ProcessTable) throws {
-        (self.cluster, self.processes) = (cluster, processes)
+        self.cluster = cluster
+        self.processes = processes
         let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
         let security = try ServerSecurity(folder: cluster.securityFolder, name: name)
         let transport = ClientSecurity.member(of: security)

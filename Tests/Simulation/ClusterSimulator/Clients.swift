@@ -21,7 +21,9 @@ final class Clients: @unchecked Sendable {
     private var shownValues: Set<[UInt8]> = []
 
     init(_ scenario: Scenario, hosts: [NodeHost], time: Timeline) {
-        (self.scenario, self.hosts, self.time) = (scenario, hosts, time)
+        self.scenario = scenario
+        self.hosts = hosts
+        self.time = time
         workload = Workload(scenario: scenario, time: time)
     }
 

@@ -14,7 +14,11 @@ final class ControllerFaults {
     private var hasTriedRecovery = false
     private var neededSince: UInt64?
 
-    init(_ cluster: SimulatedCluster) { (self.cluster, controller, time) = (cluster, cluster.controller, cluster.time) }
+    init(_ cluster: SimulatedCluster) {
+        self.cluster = cluster
+        controller = cluster.controller
+        time = cluster.time
+    }
 
     var activeHost: NodeHost? { cluster.hosts.first { $0.name == controller.leader?.process.name } }
 

@@ -27,7 +27,8 @@ final class ControllerHost {
     var afterTick: (ControllerCore) -> Void = { _ in }
 
     init(_ scenario: Scenario, time: Timeline) {
-        (self.scenario, self.time) = (scenario, time)
+        self.scenario = scenario
+        self.time = time
         clock = ControllerClock(monotonic: { Int(time.now / 1_000) }, wall: { Int(time.wallMilliseconds) })
         settings = ControllerSettings(
             cluster: "simulated", partitions: scenario.partitions, policy: scenario.policy, nodes: scenario.names,

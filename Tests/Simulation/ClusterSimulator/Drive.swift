@@ -44,7 +44,8 @@ final class Drive: @unchecked Sendable {
     private var crashPoints: [DiskImage]?
 
     init(_ scenario: Scenario, host: String, time: Timeline) {
-        (self.scenario, self.time) = (scenario, time)
+        self.scenario = scenario
+        self.time = time
         volume = scenario.space.map { Volume(capacity: $0.capacities[host]!, keepsPages: $0.keepsPages) }
         backend = FakeBackend(
             atomic: scenario.hasAtomicBatches, unordered: !scenario.hasAtomicBatches, pageLimit: scenario.pageLimit)
@@ -181,7 +182,10 @@ final class DriveBackend: StorageBackend {
     private let drive: Drive
     private let base: FakeBackend
 
-    init(_ drive: Drive) { (self.drive, base) = (drive, drive.backend) }
+    init(_ drive: Drive) {
+        self.drive = drive
+        base = drive.backend
+    }
 
     var capabilities: BackendCapabilities { base.capabilities }
 

@@ -20,7 +20,9 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     private let time: Timeline
 
     init(_ process: NodeProcess, mayFound: Bool, controller: ControllerHost, time: Timeline) {
-        (self.process, self.controller, self.time) = (process, controller, time)
+        self.process = process
+        self.controller = controller
+        self.time = time
         standby = Standby(host: process.name, settings: controller.settings, clock: controller.clock)
         core = EmbeddedCore(
             name: process.name, settings: controller.settings, mayFound: mayFound, system: self,

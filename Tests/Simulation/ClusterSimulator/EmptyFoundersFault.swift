@@ -10,7 +10,10 @@ struct EmptyFoundersFault {
     private let cluster: SimulatedCluster
     private let time: Timeline
 
-    init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
+    init(_ cluster: SimulatedCluster) {
+        self.cluster = cluster
+        time = cluster.time
+    }
 
     func run() {
         let (scenario, controller) = (cluster.scenario, cluster.controller)

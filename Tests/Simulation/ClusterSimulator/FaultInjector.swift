@@ -20,7 +20,9 @@ final class FaultInjector {
     private var doomed: [NodeProcess] = []
 
     init(_ cluster: SimulatedCluster) {
-        (self.cluster, time, embedded) = (cluster, cluster.time, ControllerFaults(cluster))
+        self.cluster = cluster
+        time = cluster.time
+        embedded = ControllerFaults(cluster)
     }
 
     func start() {

@@ -26,7 +26,10 @@ final class Network {
     private let meanLatency: UInt64
     private var cuts: [(from: String, to: String, until: UInt64)] = []
 
-    init(_ time: Timeline, latency: UInt64) { (self.time, meanLatency) = (time, latency) }
+    init(_ time: Timeline, latency: UInt64) {
+        self.time = time
+        meanLatency = latency
+    }
 
     func latency() -> UInt64 { time.random.around(time.random.chance(0.02) ? 10 * meanLatency : meanLatency) }
 
@@ -64,7 +67,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         var mark: JournalMark?
 
         init(_ owner: Endpoint, _ peer: NodeInfo) {
-            (self.owner, self.peer, boots) = (owner, peer, PeerBoots(peer.boot))
+            self.owner = owner
+            self.peer = peer
+            boots = PeerBoots(peer.boot)
         }
     }
 
@@ -83,7 +88,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private var isListening = false
 
     init(_ identity: NodeIdentity, network: Network, time: Timeline) {
-        (self.identity, self.network, self.time) = (identity, network, time)
+        self.identity = identity
+        self.network = network
+        self.time = time
     }
 
     static func host(ofCopy name: String) -> String { "copy-\(name)" }

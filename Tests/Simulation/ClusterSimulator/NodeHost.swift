@@ -25,9 +25,11 @@ final class NodeHost: @unchecked Sendable {
     private let time: Timeline
 
     init(_ name: String, scenario: Scenario, controller: ControllerHost, network: Network, time: Timeline) {
-        (self.name, self.scenario, self.controller, self.network, self.time) = (
-            name, scenario, controller, network, time
-        )
+        self.name = name
+        self.scenario = scenario
+        self.controller = controller
+        self.network = network
+        self.time = time
         drive = Drive(scenario, host: name, time: time)
     }
 

@@ -38,7 +38,8 @@ final class NodeProcess: @unchecked Sendable {
     private var hasUnannouncedReads = false
 
     init(_ settings: NodeSettings, scenario: Scenario, drive: Drive, network: Network, time: Timeline) throws {
-        (self.drive, self.time) = (drive, time)
+        self.drive = drive
+        self.time = time
         let (relay, logger) = (Relay(), TraceLog.logger(settings.name, time: time))
         let uptime = time.random.around(1_000_000_000)
         let clock = NodeClock(

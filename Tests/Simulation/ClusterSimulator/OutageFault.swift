@@ -20,7 +20,8 @@ final class OutageFault {
     private var mayRecover: Bool { cluster.scenario.profile == .policies }
 
     init(_ cluster: SimulatedCluster) {
-        (self.cluster, time) = (cluster, cluster.time)
+        self.cluster = cluster
+        time = cluster.time
         let hosts = time.random.shuffled(cluster.hosts.filter { !$0.isLost })
         victims = Array(hosts.prefix(time.random.chance(0.5) ? 1 : 1 + time.random.below(hosts.count - 1)))
         kind = time.random.pick(cluster.scenario.profile == .policies ? Kind.allCases : Array(Kind.allCases.prefix(5)))

@@ -13,7 +13,9 @@ struct OutageRecovery {
     private let time: Timeline
 
     init(_ cluster: SimulatedCluster, _ outage: OutageFault) {
-        (self.cluster, self.outage, time) = (cluster, outage, cluster.time)
+        self.cluster = cluster
+        self.outage = outage
+        time = cluster.time
     }
 
     func run(_ victims: [NodeHost], _ kind: OutageFault.Kind) {

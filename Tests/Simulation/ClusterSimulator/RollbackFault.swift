@@ -14,7 +14,10 @@ struct RollbackFault {
     private let cluster: SimulatedCluster
     private let time: Timeline
 
-    init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
+    init(_ cluster: SimulatedCluster) {
+        self.cluster = cluster
+        time = cluster.time
+    }
 
     func run() {
         let partition = cluster.scenario.keys[0].partition(of: cluster.scenario.partitions)

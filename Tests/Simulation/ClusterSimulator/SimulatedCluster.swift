@@ -25,7 +25,10 @@ final class SimulatedCluster {
         let (network, controller) = (
             Network(time, latency: scenario.networkLatency), ControllerHost(scenario, time: time)
         )
-        (self.time, self.scenario, self.network, self.controller) = (time, scenario, network, controller)
+        self.time = time
+        self.scenario = scenario
+        self.network = network
+        self.controller = controller
         hosts = scenario.names.map {
             NodeHost($0, scenario: scenario, controller: controller, network: network, time: time)
         }

@@ -18,7 +18,10 @@ final class Tamperer {
     private var random: SplitMix64
     private let controller: ControllerHost
 
-    init(seed: UInt64, controller: ControllerHost) { (random, self.controller) = (SplitMix64(seed: seed), controller) }
+    init(seed: UInt64, controller: ControllerHost) {
+        random = SplitMix64(seed: seed)
+        self.controller = controller
+    }
 
     func alter(_ heartbeat: Heartbeat) -> Heartbeat {
         guard chance(in: 4) else { return heartbeat }

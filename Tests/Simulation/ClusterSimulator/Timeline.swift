@@ -20,7 +20,9 @@ final class Timeline: @unchecked Sendable {
     private var queue: [(time: UInt64, action: () -> Void)] = []
 
     init(seed: UInt64, isTracing: Bool) {
-        (random, self.seed, self.isTracing) = (KVSimulator.Random(seed: seed), seed, isTracing)
+        random = KVSimulator.Random(seed: seed)
+        self.seed = seed
+        self.isTracing = isTracing
     }
 
     var wallMilliseconds: UInt64 { 1_700_000_000_000 + now / 1_000 }

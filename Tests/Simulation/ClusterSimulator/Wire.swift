@@ -21,7 +21,9 @@ final class Wire {
         outbox = PeerOutbox(
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)
         outbox.open()
-        (self.bytesPerSecond, self.time, self.deliver) = (bytesPerSecond, time, deliver)
+        self.bytesPerSecond = bytesPerSecond
+        self.time = time
+        self.deliver = deliver
     }
 
     func send(_ messages: [PeerMessage]) {

@@ -13,7 +13,8 @@ package struct Recording: Sendable, CustomStringConvertible {
     private init?(name: String) {
         let words = name.split(separator: "-")
         guard words.count >= 2, words[0] == "level", let level = Int(words[1]) else { return nil }
-        (self.level, description) = (level, name)
+        self.level = level
+        description = name
     }
 
     package func path(_ name: String) -> String { Repository.releases.appending(path: "\(description)/\(name)").path }

@@ -36,7 +36,10 @@ public final class LaxBackend: StorageBackend {
     private let replaced = Mutex<(records: [Key: Record], isDue: Bool)>(([:], false))
 
     public init(_ backend: any StorageBackend, partitions: Int, habits: Habits, directory: String? = nil) {
-        (self.backend, self.partitions, self.habits, self.directory) = (backend, partitions, habits, directory)
+        self.backend = backend
+        self.partitions = partitions
+        self.habits = habits
+        self.directory = directory
     }
 
     /// Creates a store only in an empty directory, and adds a file with a new name each time it opens one.

@@ -9,7 +9,8 @@ import Testing
     private let disk: TestFolder
 
     init() throws {
-        (logs, disk) = (try TestFolder(), try TestFolder())
+        logs = try TestFolder()
+        disk = try TestFolder()
         try Data("mine".utf8).write(to: URL(filePath: disk.path + "/data"))
     }
 

@@ -7,7 +7,10 @@ import Testing
     private let logs: TestFolder
     private let disk: TestFolder
 
-    init() throws { (logs, disk) = (try TestFolder(), try TestFolder()) }
+    init() throws {
+        logs = try TestFolder()
+        disk = try TestFolder()
+    }
 
     private var command: [String] { ["backend", "verify", "--path", disk.path, "--only", "real node"] }
 

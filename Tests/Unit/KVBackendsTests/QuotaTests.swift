@@ -11,7 +11,8 @@ private final class QuotaDisk {
     let mount: TestFolder
 
     init?() throws {
-        (image, mount) = (try TestFolder(), try TestFolder())
+        image = try TestFolder()
+        mount = try TestFolder()
         let file = "\(image.path)/btrfs"
         guard run("truncate", "-s", "200M", file), run("mkfs.btrfs", "-q", file),
             run("mount", "-o", "loop", file, mount.path), run("btrfs", "quota", "enable", mount.path),

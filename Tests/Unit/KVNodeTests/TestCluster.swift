@@ -46,7 +46,8 @@ final class TestCluster: Sendable {
         nodes: Int = 4, policy: ReplicationPolicy = .standard, failAfter: Int = 60_000, replaceAfter: Int = 500,
         scrubBytesPerSecond: Int = 0, cuts: [Cut] = [], electionTimeout: UInt64 = 1_200
     ) throws {
-        (self.cuts, self.electionTimeout) = (cuts, electionTimeout)
+        self.cuts = cuts
+        self.electionTimeout = electionTimeout
         self.scrubBytesPerSecond = scrubBytesPerSecond
         folder = FileManager.default.temporaryDirectory.appending(path: "kv-node-tests-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

@@ -30,7 +30,8 @@ import Testing
                 nodes: Array(nodes.prefix(first)), partitions: partitions, replicas: replicas)
             if first > replicas + 1, random.next(below: 2) == 0 {
                 let gone = random.next(below: first)
-                (nodes[gone].keeps, nodes[gone].accepts) = (false, false)
+                nodes[gone].keeps = false
+                nodes[gone].accepts = false
                 nodes[gone].isLive = random.next(below: 2) == 0
             }
         }

@@ -8,7 +8,8 @@ import Testing
     private let second: FakeListener
 
     init() {
-        (first, second) = (partition.addListener(), partition.addListener())
+        first = partition.addListener()
+        second = partition.addListener()
         first.run("XGROUP CREATE x g $ MKSTREAM", "XGROUP CREATE x h $")
     }
 

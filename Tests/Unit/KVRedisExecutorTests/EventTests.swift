@@ -22,7 +22,10 @@ import Testing
     private let first: FakeListener
     private let second: FakeListener
 
-    init() { (first, second) = (partition.addListener(), partition.addListener()) }
+    init() {
+        first = partition.addListener()
+        second = partition.addListener()
+    }
 
     private func block(on listeners: FakeListener..., command: String = "BLPOP queue 0") -> [FakeListener.Result] {
         listeners.map { listener in

@@ -11,7 +11,8 @@ import Testing
 
     init() {
         var settings = RedisApplication.Settings { nil }
-        (settings.limits.pageBytes, settings.limits.writtenRecords) = (64, 520)
+        settings.limits.pageBytes = 64
+        settings.limits.writtenRecords = 520
         partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
         listener = partition.addListener()
         for _ in 0..<3 { listener.run("RPUSH list" + String(repeating: " an-element-with-a-record", count: 160)) }

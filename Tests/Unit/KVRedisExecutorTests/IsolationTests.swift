@@ -14,7 +14,8 @@ import Testing
     private let second: FakeListener
 
     init() {
-        (first, second) = (partition.addListener(), partition.addListener())
+        first = partition.addListener()
+        second = partition.addListener()
         partition.run()
     }
 

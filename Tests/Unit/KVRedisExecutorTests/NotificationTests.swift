@@ -23,7 +23,8 @@ import Testing
     private let writer: FakeListener
 
     init() throws {
-        (subscriber, writer) = (partition.addListener(), partition.addListener())
+        subscriber = partition.addListener()
+        writer = partition.addListener()
         var root = Root()
         root.eventClasses = try EventClasses(parsing: Array("EA".utf8), level: ClusterLevel.newest)
         partition.store(root.stored, at: FakePartition.layout.root)

@@ -21,10 +21,12 @@ import Testing
     private let existing = "EXISTS " + keys.joined(separator: " ")
 
     init() {
-        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (10, 4)
+        partition.limits.writtenRecords = 10
+        partition.largeCommits.stepRecords = 4
         partition.acceptsReclaimNotes = true
         partition.failOver()
-        (listener, other) = (partition.addListener(), partition.addListener())
+        listener = partition.addListener()
+        other = partition.addListener()
         listener.run("SET small 1")
     }
 

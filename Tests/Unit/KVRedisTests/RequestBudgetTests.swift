@@ -30,7 +30,10 @@ struct RequestBudgetTests {
 
     private let redis = MemoryDatabase()
 
-    init() { (redis.records, redis.limits.pageBytes) = (Self.records, 256) }
+    init() {
+        redis.records = Self.records
+        redis.limits.pageBytes = 256
+    }
 
     private func run(_ line: String) -> Reply {
         (redis.records, redis.database) = (Self.records, 0)

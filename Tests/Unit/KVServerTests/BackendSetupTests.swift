@@ -19,7 +19,9 @@ import Testing
         let canDestroy: Bool
 
         init(_ backend: any StorageBackend, canDestroy: Bool = true, hook: @escaping @Sendable () -> Void) {
-            (self.backend, self.canDestroy, self.hook) = (backend, canDestroy, hook)
+            self.backend = backend
+            self.canDestroy = canDestroy
+            self.hook = hook
         }
 
         var capabilities: BackendCapabilities { backend.capabilities }

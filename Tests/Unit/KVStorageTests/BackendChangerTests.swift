@@ -38,7 +38,9 @@ private final class Stores: Sendable {
         let owner: Stores
 
         init(store: FakeBackend, path: String, owner: Stores) {
-            (self.store, self.path, self.owner) = (store, path, owner)
+            self.store = store
+            self.path = path
+            self.owner = owner
         }
 
         var capabilities: BackendCapabilities { store.capabilities }
@@ -96,7 +98,8 @@ private final class World: @unchecked Sendable {
         }
         var settings = BackendChanger.Settings(
             partitions: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
-        (settings.limits, settings.reserveBytes) = (FlushJob.Limits(operations: 3, bytes: 1 << 10), reserveBytes)
+        settings.limits = FlushJob.Limits(operations: 3, bytes: 1 << 10)
+        settings.reserveBytes = reserveBytes
         changer = BackendChanger(
             stores.open(place.path), as: choice("old", stores), changingTo: converts ? choice("new", stores) : nil,
             in: folder,

@@ -18,7 +18,10 @@ final class Site: Sendable {
     let log = LogRecorder()
     private let ports: [ReservedPort]
 
-    init() throws { (folder, ports) = (try TestFolder(), try (0..<3).map { _ in try ReservedPort() }) }
+    init() throws {
+        folder = try TestFolder()
+        ports = try (0..<3).map { _ in try ReservedPort() }
+    }
 
     var path: String { folder.path + "/data" }
 
@@ -101,7 +104,8 @@ final class FaultyBackend: StorageBackend {
     private let isClosed = Atomic(false)
 
     init(partitions: Int, durable: Bool, faults: Faults) {
-        (base, self.faults) = (MemoryBackend(partitions: partitions), faults)
+        base = MemoryBackend(partitions: partitions)
+        self.faults = faults
         capabilities = BackendCapabilities(atomicBatches: true, durable: durable, orderedScan: true)
         faults.opened.add(1, ordering: .relaxed)
     }

@@ -9,7 +9,10 @@ package struct CompareCandidate: Sendable {
     package var options: [String: OptionValue]
 
     package init(name: String, type: String, library: String? = nil, options: [String: OptionValue] = [:]) {
-        (self.name, self.type, self.library, self.options) = (name, type, library, options)
+        self.name = name
+        self.type = type
+        self.library = library
+        self.options = options
     }
 
     static let examplePath = "data/worker1"

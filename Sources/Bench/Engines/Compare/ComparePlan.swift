@@ -31,7 +31,8 @@ struct CompareBatches {
     let perRound: Int
 
     init(_ data: CompareData) {
-        (count, bytes) = (data.count, data.bytes)
+        count = data.count
+        bytes = data.bytes
         let mean = bytes / count
         size = max(1, min(64, count, (1 << 20) / mean))
         perRound = max(5, min(100, count / size, (64 << 20) / (size * mean)))

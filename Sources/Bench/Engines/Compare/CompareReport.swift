@@ -21,10 +21,15 @@ package struct CompareReport: Sendable {
     ) {
         guard !rows.isEmpty else { return nil }
         let chosen = CompareVerdict.choice(among: rows, readPercent: plan.readPercent)
-        (self.plan, self.rows, self.machine) = (plan, rows, machine)
+        self.plan = plan
+        self.rows = rows
+        self.machine = machine
         self.warnings = warnings + [CompareVerdict.noiseWarning(rows)].compactMap(\.self)
-        (choice, tieBreak) = (chosen?.row.candidate, chosen?.tieBreak)
-        (keys, bytes, dataSummary) = (data.count, data.bytes, data.summary)
+        choice = chosen?.row.candidate
+        tieBreak = chosen?.tieBreak
+        keys = data.count
+        bytes = data.bytes
+        dataSummary = data.summary
         batchSize = CompareBatches(data).size
     }
 

@@ -28,7 +28,8 @@ package struct CompareSampler {
         guard 1...CompareData.maximumKeys ~= keys else {
             throw StorageError(.invalid, "--keys must be 1 to \(CompareData.maximumKeys)")
         }
-        (maximumKeys, maximumBytes) = (keys, bytes)
+        maximumKeys = keys
+        maximumBytes = bytes
     }
 
     package mutating func add(_ key: Key, _ value: [UInt8]) {

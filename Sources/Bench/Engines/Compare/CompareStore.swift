@@ -28,7 +28,9 @@ package struct CompareStore {
     package init(_ factory: BackendFactory, path: String, plan: ComparePlan, data: CompareData) {
         contender = BenchContender(engine: factory, baseline: nil)
         open = factory.open
-        (self.path, self.plan, self.data) = (path, plan, data)
+        self.path = path
+        self.plan = plan
+        self.data = data
         batches = CompareBatches(data)
     }
 

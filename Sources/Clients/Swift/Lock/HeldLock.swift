@@ -29,7 +29,9 @@ public final class HeldLock: Sendable {
     private let state: Mutex<State>
 
     init(_ claim: LockClaim, _ lease: LockClaim.Lease, timeout: Duration) {
-        (self.claim, self.timeout, token) = (claim, timeout, lease.version)
+        self.claim = claim
+        self.timeout = timeout
+        token = lease.version
         state = Mutex(State(lease: lease))
     }
 

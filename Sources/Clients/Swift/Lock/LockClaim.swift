@@ -37,7 +37,9 @@ struct LockClaim: Sendable {
         try HeldLock.validate(name: name, ttl: ttl, label: label)
         // A request to a hung node must leave time for other attempts.
         self.store = StoreClient(store, maximumTimeout: max(.seconds(1), ttl / 6))
-        (self.name, self.ttl, tail) = (name, ttl, "\(name)/.queue{\(name)}")
+        self.name = name
+        self.ttl = ttl
+        tail = "\(name)/.queue{\(name)}"
         owner = Self.randomID() + Array(" \(label ?? Self.processLabel)".utf8)
     }
 

@@ -13,7 +13,9 @@ struct LockWaiter {
 
     /// - Parameter timeout: how long failures are retried before joining the queue, and after `wait`.
     init(_ claim: LockClaim, wait: Duration?, timeout: Duration, onQueued: @escaping @Sendable () -> Void) {
-        (self.claim, self.timeout, self.onQueued) = (claim, timeout, onQueued)
+        self.claim = claim
+        self.timeout = timeout
+        self.onQueued = onQueued
         deadline = wait.map { .now + $0 }
     }
 

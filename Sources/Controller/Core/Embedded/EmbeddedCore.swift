@@ -43,8 +43,13 @@ package final class EmbeddedCore {
         clock: ControllerClock, transfer: @escaping (NodeID) -> Void,
         makeRandom: @escaping () -> any RandomNumberGenerator
     ) {
-        (self.name, self.settings, self.system, self.transfer) = (name, settings, system, transfer)
-        (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
+        self.name = name
+        self.settings = settings
+        self.system = system
+        self.transfer = transfer
+        self.logger = logger
+        self.clock = clock
+        self.makeRandom = makeRandom
         founding = Founding(settings, isFounder: mayFound)
         nextWaitingNotice = clock.monotonic() + 3_000
     }

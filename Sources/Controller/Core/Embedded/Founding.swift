@@ -35,7 +35,8 @@ struct Founding {
     private var witness: (name: String, at: Int)?
 
     init(_ settings: ControllerSettings, isFounder: Bool) {
-        (missing, isAllowed) = (settings.nodes, settings.allowsBootstrap)
+        missing = settings.nodes
+        isAllowed = settings.allowsBootstrap
         expectsCluster = settings.expectsCluster
         isCandidate = isFounder && !expectsCluster && !settings.nodes.isEmpty
         wait = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500

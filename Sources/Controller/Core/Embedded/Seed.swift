@@ -21,7 +21,8 @@ struct Seed: Codable {
         let all: [ClusterEvent] = store.events.eventLog.events
         let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }.suffix(Self.maximumEvents)
         let restores: [ClusterEvent] = RestoreReport.unfinished(in: all).filter { $0.id != all.last?.id }
-        (state, events) = (store.state, (kept + restores).sorted { $0.id < $1.id })
+        state = store.state
+        events = (kept + restores).sorted { $0.id < $1.id }
         state.settings = state.settings ?? SharedSettings(settings)
     }
 

@@ -14,9 +14,13 @@ struct SharedSettings: Hashable, Sendable, Codable {
     private let isolatesZones: Bool?
 
     init(_ settings: ControllerSettings) {
-        (policy, nodes, heartbeat) = (settings.policy, settings.nodes, settings.heartbeatMilliseconds)
-        (failAfter, replaceAfter) = (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds)
-        (movesInFlight, movesPerNode) = (settings.movesInFlight, settings.movesPerNode)
+        policy = settings.policy
+        nodes = settings.nodes
+        heartbeat = settings.heartbeatMilliseconds
+        failAfter = settings.failAfterMilliseconds
+        replaceAfter = settings.replaceAfterMilliseconds
+        movesInFlight = settings.movesInFlight
+        movesPerNode = settings.movesPerNode
         isolatesZones = settings.isolatesZones ? true : nil
     }
 

@@ -30,7 +30,10 @@ final class SystemPersistence: StatePersistence {
     private var records: [Int: (value: [UInt8], version: Version)] = [:]
     private var saved: Head?
 
-    init(_ system: any SystemPartition, term: SystemStatus.Term) { (self.system, self.term) = (system, term) }
+    init(_ system: any SystemPartition, term: SystemStatus.Term) {
+        self.system = system
+        self.term = term
+    }
 
     func load() throws(StorageError) -> StoredState {
         for number in 0..<Self.eventRecords.upperBound { try read(number) }

@@ -52,8 +52,12 @@ struct Vetting {
         var (believed, map): ([String: Inquiry.Answer], ClusterMap?) = (members(of: own), own)
         // If no member of the controller's map responds, only the configuration is left.
         if believed.keys.allSatisfy(request.included.contains) { believed = members(of: nil) }
-        while let next = Self.map(after: map?.epoch ?? 0, in: believed) { (believed, map) = (members(of: next), next) }
-        (self.believed, self.map) = (believed, map)
+        while let next = Self.map(after: map?.epoch ?? 0, in: believed) {
+            believed = members(of: next)
+            map = next
+        }
+        self.believed = believed
+        self.map = map
         outsiders = senders.filter { believed[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }.compactMap {
             Self.outsider($0, round, map)
         }

@@ -18,7 +18,9 @@ extension LocalConnection {
         private var seconds: Double?
 
         init(_ operation: BatchOperation) throws(StoreError) {
-            (key, place, action) = (operation.key, try Arguments.key(operation.key), operation.action)
+            key = operation.key
+            place = try Arguments.key(operation.key)
+            action = operation.action
             keepsTTL = operation.keepsTTL
             switch action {
             case .put(let value, let ttl):

@@ -25,7 +25,10 @@ final class LocalFrontEnd: NodeHost {
     private let state = Mutex(State())
     private let isStopping = Atomic(false)
 
-    init(node: String, hasNoPredecessor: Bool) { (self.node, self.hasNoPredecessor) = (node, hasNoPredecessor) }
+    init(node: String, hasNoPredecessor: Bool) {
+        self.node = node
+        self.hasNoPredecessor = hasNoPredecessor
+    }
 
     /// `nil` unless the node is serving.
     var listener: LocalListener? { state.locked { $0.listener } }

@@ -63,7 +63,8 @@ private final class LocalWatch: WatchSource {
 
     init(_ admitted: AdmittedWatch, _ target: WatchTarget, on listener: LocalListener) throws(StoreError) {
         let (stopped, stop) = AsyncStream<Never>.makeStream()
-        (reports, self.stop) = (queue.reports.makeAsyncIterator(), stop)
+        reports = queue.reports.makeAsyncIterator()
+        self.stop = stop
         let id = try listener.begin(isWrite: false, deadline: nil) { stop.finish() }
         Task { [queue] in
             await withTaskGroup(of: Void.self) { group in

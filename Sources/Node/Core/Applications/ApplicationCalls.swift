@@ -35,8 +35,11 @@ final class ApplicationCalls {
         context: CoreContext, cluster: ClusterState, peers: Peers, operations: OperationRunner,
         applications: Applications
     ) {
-        (self.context, self.cluster, self.peers) = (context, cluster, peers)
-        (self.operations, self.applications) = (operations, applications)
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.operations = operations
+        self.applications = applications
     }
 
     /// - Parameter onLeaderLoss: called before `completion` if the leader failed or was deposed without responding.

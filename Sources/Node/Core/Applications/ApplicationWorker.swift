@@ -31,7 +31,9 @@ final class ApplicationWorker: PartitionReader, Sendable {
     private let state = Monitor(State())
 
     init(_ partition: PartitionID, clock: NodeClock, mailbox: @escaping Mailbox) throws(StorageError) {
-        (self.partition, self.clock, self.mailbox) = (partition, clock, mailbox)
+        self.partition = partition
+        self.clock = clock
+        self.mailbox = mailbox
         try WorkerThread.detach("kv-application") { [self] in serve() }
     }
 

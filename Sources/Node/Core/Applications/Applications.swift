@@ -16,8 +16,11 @@ final class Applications {
         context: CoreContext, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
         mailbox: ApplicationWorker.Mailbox?
     ) {
-        (self.context, self.replicas, self.operations) = (context, replicas, operations)
-        (self.reads, self.mailbox) = (reads, mailbox)
+        self.context = context
+        self.replicas = replicas
+        self.operations = operations
+        self.reads = reads
+        self.mailbox = mailbox
     }
 
     /// Whether an outcome has arrived since the last `advance`.

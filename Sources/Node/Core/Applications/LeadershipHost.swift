@@ -31,8 +31,13 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         _ partition: PartitionID, ballot: Ballot, context: CoreContext, replicas: Replicas, operations: OperationRunner,
         reads: LocalReads, mailbox: ApplicationWorker.Mailbox?
     ) {
-        (self.partition, self.ballot, self.context, self.replicas) = (partition, ballot, context, replicas)
-        (self.operations, self.reads, self.mailbox) = (operations, reads, mailbox)
+        self.partition = partition
+        self.ballot = ballot
+        self.context = context
+        self.replicas = replicas
+        self.operations = operations
+        self.reads = reads
+        self.mailbox = mailbox
     }
 
     var isCurrent: Bool {

@@ -48,7 +48,10 @@ final class ClusterState {
     private var service: Service?
 
     init(_ stored: Stored, context: CoreContext) {
-        (self.context, identity, map, fence) = (context, stored.identity, stored.map, stored.fence)
+        self.context = context
+        identity = stored.identity
+        map = stored.map
+        fence = stored.fence
         lostMark = stored.history.lost
         dropEvidence = stored.leftBehind
         service = stored.service

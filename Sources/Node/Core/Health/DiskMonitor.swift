@@ -17,7 +17,9 @@ final class DiskMonitor {
     private var reserveDeadline: UInt64?
 
     init(context: CoreContext, probe: DiskProbe?) {
-        (self.context, storage, self.probe) = (context, context.storage, probe)
+        self.context = context
+        storage = context.storage
+        self.probe = probe
     }
 
     /// How long the journal or the probe has been waiting for a sync.

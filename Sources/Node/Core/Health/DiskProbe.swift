@@ -29,7 +29,8 @@ final class DiskProbe: Sendable {
 
     /// - Parameter sync: blocks until the disk has responded, and returns 0 or an `errno` value.
     init(logger: Logger, sync: @escaping @Sendable () -> Int32) {
-        (self.logger, self.sync) = (logger, sync)
+        self.logger = logger
+        self.sync = sync
     }
 
     convenience init(directory: String, logger: Logger) {

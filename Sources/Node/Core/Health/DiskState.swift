@@ -29,7 +29,10 @@ final class DiskState {
     private var pauses = 0
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, probe: DiskProbe?) {
-        (self.context, storage, self.cluster, self.peers) = (context, context.storage, cluster, peers)
+        self.context = context
+        storage = context.storage
+        self.cluster = cluster
+        self.peers = peers
         monitor = DiskMonitor(context: context, probe: probe)
         allowance = WriteAllowance(
             bufferLimit: context.storage.overlayLimitBytes, partitions: context.settings.partitions)

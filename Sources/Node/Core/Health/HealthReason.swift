@@ -5,7 +5,10 @@ struct HealthReason: Hashable, Sendable {
     let code: String
     let message: String
 
-    init(_ code: String, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: String, _ message: String) {
+        self.code = code
+        self.message = message
+    }
     init(_ condition: NodeCondition) { self.init(condition.code.rawValue, condition.message) }
 
     static func of(failure: StorageError?, degradation: StorageError?) -> [HealthReason] {

@@ -14,7 +14,10 @@ final class CoreContext {
     private(set) var wall: UInt64 = 0
 
     init(settings: NodeSettings, storage: NodeStorage, logger: Logger, clock: NodeClock) {
-        (self.settings, self.storage, self.logger, self.clock) = (settings, storage, logger, clock)
+        self.settings = settings
+        self.storage = storage
+        self.logger = logger
+        self.clock = clock
         prefetcher = storage.prefetcher
         beginTurn()
     }

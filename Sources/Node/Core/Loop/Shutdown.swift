@@ -27,8 +27,11 @@ final class Shutdown {
     private var whenFinished: [@Sendable () -> Void] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, operations: OperationRunner) {
-        (self.context, self.cluster, self.peers) = (context, cluster, peers)
-        (self.replicas, self.operations) = (replicas, operations)
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.replicas = replicas
+        self.operations = operations
     }
 
     var hasBegun: Bool { begunAt != nil }

@@ -26,7 +26,8 @@ package final class SteppedNode {
         core = NodeCore(
             settings: settings, storage: storage, stored: stored, links: links, logger: logger, clock: clock)
         var identity: NodeIdentity = stored.identity
-        (identity.cluster, identity.node) = (map.cluster, info.id)
+        identity.cluster = map.cluster
+        identity.node = info.id
         core.adopt(identity)
         core.rollback.welcome()
         if core.cluster.adopt(map) { core.replicas.install(map) }

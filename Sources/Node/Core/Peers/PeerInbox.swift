@@ -36,7 +36,11 @@ final class PeerInbox {
         rollback: RollbackGuard
     ) {
         self.rollback = rollback
-        (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.replicas = replicas
+        self.disk = disk
     }
 
     func receive(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {

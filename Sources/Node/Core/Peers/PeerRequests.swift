@@ -20,8 +20,13 @@ final class PeerRequests {
         context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
         backups: BackupRequests, calls: ApplicationCalls
     ) {
-        (self.context, self.peers, self.replicas) = (context, peers, replicas)
-        (self.operations, self.reads, self.backups, self.calls) = (operations, reads, backups, calls)
+        self.context = context
+        self.peers = peers
+        self.replicas = replicas
+        self.operations = operations
+        self.reads = reads
+        self.backups = backups
+        self.calls = calls
     }
 
     // MARK: Sending requests

@@ -17,7 +17,9 @@ final class Auditor {
     private(set) var aftermath = CorruptionAftermath()
 
     init(context: CoreContext, replicas: Replicas) {
-        (self.context, self.replicas, scheduler) = (context, replicas, AuditScheduler(clock: context.clock))
+        self.context = context
+        self.replicas = replicas
+        scheduler = AuditScheduler(clock: context.clock)
     }
 
     /// Handles a record in the backend that failed verification. If this node would still serve the record, its version

@@ -8,7 +8,9 @@ final class Replica {
     private var turn: Turn<PartitionStore>
 
     init(machine: PartitionMachine, store: PartitionStore) {
-        (partition, self.machine, turn) = (store.partition, machine, Turn(store))
+        partition = store.partition
+        self.machine = machine
+        turn = Turn(store)
     }
 
     var store: PartitionStore { turn.store }

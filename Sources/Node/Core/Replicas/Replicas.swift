@@ -53,7 +53,9 @@ final class Replicas {
     private var leavers: [NodeID] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers) {
-        (self.context, self.cluster, self.peers) = (context, cluster, peers)
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
         scanBudget = ScanBudget(clock: context.clock)
         slots = Array(repeating: nil, count: context.settings.partitions)
         isTouched = Array(repeating: false, count: context.settings.partitions)

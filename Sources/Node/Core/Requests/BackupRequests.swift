@@ -15,7 +15,10 @@ final class BackupRequests {
     private var scanned: Set<PartitionID> = []
 
     init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
-        (self.context, self.replicas, self.operations, self.auditor) = (context, replicas, operations, auditor)
+        self.context = context
+        self.replicas = replicas
+        self.operations = operations
+        self.auditor = auditor
         // With little memory, a few scans that can finish are better than many that overflow.
         maximumScans = min(max(context.settings.backupBytes / PartitionMachine.backupScanBytes, 2), 8)
         scanBytes = min(context.settings.backupBytes / maximumScans, PartitionMachine.backupScanBytes)

@@ -48,7 +48,10 @@ final class LocalReads {
     private var pageTurn: UInt64?
 
     init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
-        (self.context, self.replicas, self.operations, self.auditor) = (context, replicas, operations, auditor)
+        self.context = context
+        self.replicas = replicas
+        self.operations = operations
+        self.auditor = auditor
     }
 
     func read(_ partition: PartitionID, _ key: Key, completion: @escaping (Result<Record?, StorageError>) -> Void) {

@@ -39,7 +39,11 @@ final class OperationRunner {
     private(set) var traffic = Traffic()
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState) {
-        (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.replicas = replicas
+        self.disk = disk
         outcomes = OutcomeMonitor(context: context, cluster: cluster, peers: peers, replicas: replicas)
         router = Router(partitions: context.settings.partitions)
         largePrefetch = LargePrefetch(partKeys: context.settings.machine.claimKeys)

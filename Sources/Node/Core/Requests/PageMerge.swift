@@ -39,7 +39,9 @@ struct PageMerge {
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageBounds.entriesLookedAt
     ) {
-        (self.request, self.storage, self.mayBlock) = (request, storage, mayBlock)
+        self.request = request
+        self.storage = storage
+        self.mayBlock = mayBlock
         chunk = min(64, request.limit * 2 / max(1, partitions.count) + 4)
         cursors = partitions.map { Cursor(partition: $0, after: request.after) }
         merge(wall: wall, maximumEntries: maximumEntries)

@@ -11,14 +11,20 @@ public struct WritePath: Hashable, Sendable {
         /// yet.
         public var onDisk: Double?
 
-        public init(node: String, onDisk: Double?) { (self.node, self.onDisk) = (node, onDisk) }
+        public init(node: String, onDisk: Double?) {
+            self.node = node
+            self.onDisk = onDisk
+        }
     }
 
     /// When a write quorum had the write.
     public var chosen: Double
     public var members: [Member]
 
-    public init(chosen: Double, members: [Member]) { (self.chosen, self.members) = (chosen, members) }
+    public init(chosen: Double, members: [Member]) {
+        self.chosen = chosen
+        self.members = members
+    }
 }
 
 /// The trace of one write. The core records the times, which are returned with the client's response.
@@ -38,7 +44,8 @@ final class WriteTrace: Sendable {
     private let state = Mutex(State())
 
     init(partition: PartitionID, members: [(id: NodeID, name: String)]) {
-        (self.partition, self.members) = (partition, members)
+        self.partition = partition
+        self.members = members
     }
 
     var isOver: Bool { state.locked { $0.isOver } }

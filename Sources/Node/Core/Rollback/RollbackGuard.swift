@@ -30,8 +30,11 @@ final class RollbackGuard {
     private var exchangeAt: UInt64 = 0
 
     init(_ stored: ClusterState.Stored, context: CoreContext, cluster: ClusterState, peers: Peers) {
-        (self.context, self.cluster, self.peers) = (context, cluster, peers)
-        (history, marks) = (stored.history, PeerMarks(stored.peerMarks))
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        history = stored.history
+        marks = PeerMarks(stored.peerMarks)
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
         let siblings = stored.map?.nodes.filter { context.settings.isolatesZones && $0.zone == context.settings.zone }
         gate = StartGate(

@@ -22,7 +22,9 @@ struct StartGate {
     ///   - siblings: peers on the same machine. They respond even without a network, and are restored along with this
     ///     node.
     init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
-        (startedAt, isExempt, pending) = (now, peers == nil, Set(peers ?? []))
+        startedAt = now
+        isExempt = peers == nil
+        pending = Set(peers ?? [])
         self.siblings = pending.isSubset(of: siblings) ? [] : siblings
     }
 

@@ -28,7 +28,11 @@ final class SystemReplica {
         _ image: SystemImage, board: SystemStatusBoard, context: CoreContext, cluster: ClusterState, peers: Peers,
         onChange: @escaping () -> Void
     ) {
-        (self.board, self.context, self.cluster, self.peers, self.onChange) = (board, context, cluster, peers, onChange)
+        self.board = board
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.onChange = onChange
         let store = SystemStore(image, storage: context.storage)
         turn = Turn(store)
         machine = Self.makeMachine(store, context, cluster)

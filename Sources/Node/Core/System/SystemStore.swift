@@ -11,7 +11,8 @@ struct SystemStore: ReplicaStore {
     private(set) var digest = PartitionDigest()
 
     init(_ image: SystemImage, storage: NodeStorage) {
-        (self.image, self.storage) = (image, storage)
+        self.image = image
+        self.storage = storage
         for (key, record) in image.records {
             digest.update(key, from: nil, to: record.version, seed: storage.digestSeed)
         }

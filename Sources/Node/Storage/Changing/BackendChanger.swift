@@ -21,7 +21,10 @@ package final class BackendChanger: Sendable {
             type: String, name: String, files: BackendFiles = .unknown,
             open: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
         ) {
-            (self.type, self.name, self.files, self.open) = (type, name, files, open)
+            self.type = type
+            self.name = name
+            self.files = files
+            self.open = open
         }
     }
 
@@ -43,7 +46,9 @@ package final class BackendChanger: Sendable {
             partitions: Int, metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
             findLeftover: @escaping @Sendable (String) throws(StorageError) -> DataFolder.Leftover?
         ) {
-            (self.partitions, self.metadataNames, self.findLeftover) = (partitions, metadataNames, findLeftover)
+            self.partitions = partitions
+            self.metadataNames = metadataNames
+            self.findLeftover = findLeftover
         }
     }
 
@@ -75,7 +80,8 @@ package final class BackendChanger: Sendable {
         backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.isIdle) {
             folder.currentMark.level
         }
-        (self.folder, self.settings) = (folder, settings)
+        self.folder = folder
+        self.settings = settings
         let target = target ?? (folder.awaitsSecondCopy ? current : nil)
         let change = target.map { BackendChange(id: Clocks.wallMilliseconds(), from: current.name, to: $0.name) }
         state = Monitor(State(current: current, target: target, change: change))

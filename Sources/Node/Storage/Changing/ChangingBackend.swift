@@ -13,7 +13,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         let readers = Atomic(0)
 
         init(_ backend: any StorageBackend, capabilities: BackendCapabilities) {
-            (self.backend, self.capabilities) = (backend, capabilities)
+            self.backend = backend
+            self.capabilities = capabilities
         }
     }
 

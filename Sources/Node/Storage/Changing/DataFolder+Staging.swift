@@ -15,7 +15,8 @@ extension DataFolder {
         var open: () throws(StorageError) -> any StorageBackend
 
         package init(files: BackendFiles, open: @escaping () throws(StorageError) -> any StorageBackend) {
-            (self.files, self.open) = (files, open)
+            self.files = files
+            self.open = open
         }
     }
 

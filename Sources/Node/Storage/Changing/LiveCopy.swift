@@ -29,7 +29,10 @@ final class LiveCopy {
     private(set) var handledRecords: UInt64 = 0
 
     init(from source: any StorageBackend, to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) {
-        (self.source, self.target, self.partitions, self.limits) = (source, target, partitions, limits)
+        self.source = source
+        self.target = target
+        self.partitions = partitions
+        self.limits = limits
     }
 
     /// Whether further batches must wait until the target is open again.

@@ -17,9 +17,8 @@ struct SpaceCheck {
     /// - Parameter reserveBytes: `limits.disk_reserve_bytes`.
     init(folder: DataFolder, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
         let volume = try folder.disk.room(in: folder.path).total
-        (self.folder, self.reserveBytes) = (
-            folder, isCompaction ? 0 : Reserves.disk(configured: reserveBytes, volume: volume)
-        )
+        self.folder = folder
+        self.reserveBytes = isCompaction ? 0 : Reserves.disk(configured: reserveBytes, volume: volume)
     }
 
     /// The least that a copy needs: the size of the keys and values, from a sample, or of the backend's live pages if

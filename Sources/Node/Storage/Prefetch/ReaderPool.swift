@@ -30,7 +30,10 @@ final class ReaderPool: Sendable {
     /// - Parameter notify: called on a reader thread when `takeCompleted` has something to return.
     init(_ backend: any StorageBackend, driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void)
     {
-        (self.backend, self.driver, self.clock, self.notify) = (backend, driver, clock, notify)
+        self.backend = backend
+        self.driver = driver
+        self.clock = clock
+        self.notify = notify
     }
 
     /// The number of reads that no thread has taken yet.

@@ -36,7 +36,10 @@ package struct SpacePolicy: Hashable, Sendable {
         /// Whether its partition may still add this much to a write buffer that is over its limit.
         package var fitsAllowance = true
 
-        package init(_ kind: Kind, bytes: Int) { (self.kind, self.bytes) = (kind, bytes) }
+        package init(_ kind: Kind, bytes: Int) {
+            self.kind = kind
+            self.bytes = bytes
+        }
     }
 
     package enum Decision: Hashable, Sendable {

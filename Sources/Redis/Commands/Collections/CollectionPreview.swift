@@ -43,7 +43,10 @@ package struct CollectionPreview {
     ///   - key: the Redis key, for error messages.
     ///   - limit: the most elements to return. Each step starts from the head, so keep it small.
     package init(key: Bytes, head: Entry, layout: KeyLayout, limit: Int) {
-        (self.key, self.head, self.layout, self.limit) = (key, head, layout, max(limit, 0))
+        self.key = key
+        self.head = head
+        self.layout = layout
+        self.limit = max(limit, 0)
     }
 
     /// - Parameter value: `nil` if the record does not exist.

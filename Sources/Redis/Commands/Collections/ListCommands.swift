@@ -141,7 +141,8 @@ private struct PositionOptions {
                         "RANK can't be zero: use 1 to start from the first match, 2 from the second ... "
                             + "or use negative to start from the end of the list")
                 }
-                (isReversed, skipped) = (rank < 0, Int(abs(rank)) - 1)
+                isReversed = rank < 0
+                skipped = Int(abs(rank)) - 1
             case "count": count = try Self.limit(value, "COUNT")
             case "maxlen": length = try Self.limit(value, "MAXLEN")
             default: throw CommandError.syntax

@@ -53,7 +53,11 @@ package final class Command: Sendable {
     package let handler: Handler?
 
     package init(_ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .none, _ handler: Handler?) {
-        (self.name, self.arity, self.flags, self.keys, self.handler) = (name, arity, flags, keys, handler)
+        self.name = name
+        self.arity = arity
+        self.flags = flags
+        self.keys = keys
+        self.handler = handler
     }
 
     package var mayWrite: Bool { !flags.isDisjoint(with: [.write, .mayWrite]) }

@@ -56,7 +56,10 @@ package final class CommandContext {
     private var earlierPublications: Int = 0
 
     package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
-        (self.keyspace, self.environment, self.database, self.version) = (keyspace, environment, database, version)
+        self.keyspace = keyspace
+        self.environment = environment
+        self.database = database
+        self.version = version
     }
 
     /// Milliseconds since 1970. It does not advance during a group commit.

@@ -21,7 +21,8 @@ struct ScanOptions {
         scope.appendSized(key ?? [])
         let stored = context.environment.cursors.position(of: cursor)
         position = stored.flatMap { $0.starts(with: scope) ? Array($0.dropFirst(scope.count)) : nil }
-        (self.scope, budget) = (scope, context.budget)
+        self.scope = scope
+        budget = context.budget
         var rest = arguments.dropFirst()
         while let option = rest.popFirst() {
             guard let value = rest.popFirst() else { throw CommandError.syntax }

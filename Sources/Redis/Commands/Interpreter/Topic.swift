@@ -8,7 +8,9 @@ package struct Topic: Hashable, Sendable {
     package let isPattern: Bool
 
     package init(_ name: Bytes, isPattern: Bool) {
-        (digest, self.name, self.isPattern) = (Key(unchecked: name).code, name, isPattern)
+        digest = Key(unchecked: name).code
+        self.name = name
+        self.isPattern = isPattern
     }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(digest) }

@@ -21,7 +21,10 @@ struct AggregateReply {
 
     /// - Parameter count: exactly how many values will follow. An entry of a map and a pair are two each.
     init(_ kind: Kind, count: Int, _ context: CommandContext) throws {
-        (self.kind, budget, version, isEncoded) = (kind, context.budget, context.version, context.encodesReplies)
+        self.kind = kind
+        budget = context.budget
+        version = context.version
+        isEncoded = context.encodesReplies
         try CommandAbort.checkReply(size: count * Self.shortestValue)
         try budget.spend(count * Work.value)
         guard isEncoded else { return }

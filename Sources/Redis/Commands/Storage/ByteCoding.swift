@@ -33,7 +33,10 @@ package struct ByteReader {
     private let bytes: Bytes
     package private(set) var offset: Int
 
-    package init(_ bytes: Bytes, offset: Int = 0) { (self.bytes, self.offset) = (bytes, min(offset, bytes.count)) }
+    package init(_ bytes: Bytes, offset: Int = 0) {
+        self.bytes = bytes
+        self.offset = min(offset, bytes.count)
+    }
 
     package var remaining: Int { bytes.count - offset }
 

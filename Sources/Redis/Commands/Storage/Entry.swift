@@ -65,7 +65,9 @@ package struct Entry: Hashable, Sendable {
     var expiryTask: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
-        (self.type, self.payload, self.expiresAt) = (type, payload, expiresAt)
+        self.type = type
+        self.payload = payload
+        self.expiresAt = expiresAt
     }
 
     /// - Throws: `MalformedBytes`.
@@ -76,7 +78,11 @@ package struct Entry: Hashable, Sendable {
         guard let type = ValueType(rawValue: try reader.byte()) else { throw MalformedBytes() }
         self.type = type
         try reader.skip(reader.length())
-        if type != .string { (count, tree, pageCount) = (try reader.count(), try reader.varint(), try reader.count()) }
+        if type != .string {
+            count = try reader.count()
+            tree = try reader.varint()
+            pageCount = try reader.count()
+        }
         if pageCount > 0 { expiryTask = try reader.varint() }
         payload = try reader.take(reader.remaining)
     }

@@ -11,7 +11,8 @@ package struct ExpiryEvents {
         guard let root = try? Root(stored: stored.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? stored),
             root.eventClasses.contains(.expired), !root.eventClasses.channels.isEmpty
         else { return nil }
-        (spaces, channels) = (root.spaces.map(layout.space), root.eventClasses.channels)
+        spaces = root.spaces.map(layout.space)
+        channels = root.eventClasses.channels
     }
 
     /// `nil` for an internal record, and for a key of a flushed database.

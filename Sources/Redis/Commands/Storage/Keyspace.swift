@@ -39,7 +39,9 @@ package final class Keyspace {
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
     package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
-        (self.records, self.layout, random) = (records, layout, SplitMix64(seed: seed))
+        self.records = records
+        self.layout = layout
+        random = SplitMix64(seed: seed)
         stamp = random.next()
     }
 

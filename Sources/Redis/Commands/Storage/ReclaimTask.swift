@@ -19,7 +19,10 @@ struct ReclaimTask: Hashable {
     var owner: Bytes = []
 
     init(_ kind: Kind, id: UInt64, due: UInt64 = 0, owner: Bytes = []) {
-        (self.kind, self.id, self.due, self.owner) = (kind, id, due, owner)
+        self.kind = kind
+        self.id = id
+        self.due = due
+        self.owner = owner
     }
 
     init(stored: Bytes) throws {

@@ -24,7 +24,10 @@ package final class RecordSet {
         /// Milliseconds since 1970; 0 means never.
         package var expiresAt: UInt64
 
-        package init(_ bytes: Bytes, expiresAt: UInt64 = 0) { (self.bytes, self.expiresAt) = (bytes, expiresAt) }
+        package init(_ bytes: Bytes, expiresAt: UInt64 = 0) {
+            self.bytes = bytes
+            self.expiresAt = expiresAt
+        }
 
         package func isLive(at wall: UInt64) -> Bool { expiresAt == 0 || expiresAt > wall }
     }
@@ -79,7 +82,9 @@ package final class RecordSet {
     private var unread: Set<Int> = []
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
-        (self.source, self.now, self.limits) = (source, now, limits)
+        self.source = source
+        self.now = now
+        self.limits = limits
         budget = RequestBudget(source: source, limits: limits)
     }
 

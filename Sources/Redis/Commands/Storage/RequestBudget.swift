@@ -19,7 +19,9 @@ package final class RequestBudget {
     private var heldBytes = 0
 
     init(source: any RecordSource, limits: CommandLimits) {
-        (self.source, workLimit, memoryLimit) = (source, limits.work, limits.memoryBytes)
+        self.source = source
+        workLimit = limits.work
+        memoryLimit = limits.memoryBytes
         standardMemoryLimit = limits.memoryBytes
     }
 

@@ -9,7 +9,10 @@ package struct RestoreMarker: Hashable, Sendable {
     /// Random for each run of the command.
     package let run: UInt64
 
-    package init(job: UInt64, run: UInt64) { (self.job, self.run) = (job, run) }
+    package init(job: UInt64, run: UInt64) {
+        self.job = job
+        self.run = run
+    }
 
     package init?(stored: Bytes) {
         guard stored.starts(with: Self.header) else { return nil }

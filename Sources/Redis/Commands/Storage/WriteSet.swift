@@ -28,7 +28,8 @@ package struct WriteSet {
     /// Deletes come first, because a full disk accepts them and they free space for the rest.
     /// - Parameters: the limits of a step, which a single write may exceed.
     package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
-        (self.id, self.layout) = (id, layout)
+        self.id = id
+        self.layout = layout
         for isDelete in [true, false] {
             var size: Int = .max
             for write in writes where (write.value == nil) == isDelete {
@@ -45,7 +46,9 @@ package struct WriteSet {
     /// Reads the steps that a marker names. A part never changes, so any copy of it is current.
     /// - Throws: `DamagedPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
-        (id, self.layout, first) = (marker.id, layout, marker.steps.lowerBound)
+        id = marker.id
+        self.layout = layout
+        first = marker.steps.lowerBound
         for number in marker.remainingSteps {
             steps += repeatElement(Step(), count: number - stepNumbers.upperBound)
             steps.append(try read(step: number, from: source))

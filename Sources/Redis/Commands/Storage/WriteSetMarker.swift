@@ -13,7 +13,9 @@ package struct WriteSetMarker: Hashable, Sendable {
     private var exceptions: [Int: Bytes] = [:]
 
     package init(id: UInt64, steps: Range<Int> = 0..<0, root: Bytes?) {
-        (self.id, self.steps, self.root) = (id, steps, root)
+        self.id = id
+        self.steps = steps
+        self.root = root
     }
 
     package init?(stored: Bytes) {

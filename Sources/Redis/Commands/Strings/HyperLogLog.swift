@@ -25,11 +25,13 @@ struct HyperLogLog {
     /// - Throws: `CommandError` unless the string is a valid HyperLogLog.
     init(_ stored: Bytes, budget: RequestBudget) throws {
         try Self.checkHeader(of: stored)
-        (header, self.budget) = (Array(stored.prefix(Self.headerBytes)), budget)
+        header = Array(stored.prefix(Self.headerBytes))
+        self.budget = budget
         let body: ArraySlice<UInt8> = stored.dropFirst(Self.headerBytes)
         if stored[4] == 0 {
             try budget.spend(Work.copying(body.count))
-            (sparse, dense) = (nil, Array(body))
+            sparse = nil
+            dense = Array(body)
         } else {
             try budget.spend(SparseRegisters.work(bytes: min(body.count, 2 * Self.registerCount)))
             sparse = try SparseRegisters(body)

@@ -18,7 +18,10 @@ final class BlockedCommands {
         var session: UInt64 = 0
 
         init(_ request: Request, id: UInt64, now: UInt64, completion: @escaping (Completion) -> Void) {
-            (self.request, waiter, startedAt, self.completion) = (request, Request.Waiter(id: id), now, completion)
+            self.request = request
+            waiter = Request.Waiter(id: id)
+            startedAt = now
+            self.completion = completion
         }
     }
 
@@ -41,7 +44,10 @@ final class BlockedCommands {
     private var nextExpiry = UInt64.max
     private var session: UInt64 = 0
 
-    init(_ courier: Courier, submit: @escaping (Submission) -> Void) { (self.courier, self.submit) = (courier, submit) }
+    init(_ courier: Courier, submit: @escaping (Submission) -> Void) {
+        self.courier = courier
+        self.submit = submit
+    }
 
     /// The number of commands that have found their keys empty.
     var count: Int { all.values.count { $0.expiresAt != nil } }

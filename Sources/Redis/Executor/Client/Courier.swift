@@ -12,7 +12,10 @@ final class Courier {
     private(set) var uploadedAt: UInt64?
     private var uploads: UInt64 = 0
 
-    init(host: any ClientHost, settings: DatabaseClient.Settings) { (self.host, self.settings) = (host, settings) }
+    init(host: any ClientHost, settings: DatabaseClient.Settings) {
+        self.host = host
+        self.settings = settings
+    }
 
     func send(_ body: ListenerMessage.Body, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
         let message: Bytes = encode(body, cancelling: exchange(&cancelledWaiters, with: []))

@@ -22,8 +22,11 @@ package final class DatabaseClient {
             database: String, sender: UInt64, address: String, timeout: UInt64,
             valueBytes: @autoclosure @escaping @Sendable () -> Int
         ) {
-            (self.database, self.sender, self.address) = (database, sender, address)
-            (self.timeout, valueLimit) = (timeout, valueBytes)
+            self.database = database
+            self.sender = sender
+            self.address = address
+            self.timeout = timeout
+            valueLimit = valueBytes
         }
     }
 
@@ -72,7 +75,8 @@ package final class DatabaseClient {
     /// - Parameter host: must outlive the client.
     package init(host: any ClientHost, settings: Settings) {
         courier = Courier(host: host, settings: settings)
-        (reads, writes) = (Lane(courier, isForWrites: false), Lane(courier, isForWrites: true))
+        reads = Lane(courier, isForWrites: false)
+        writes = Lane(courier, isForWrites: true)
         barrier = SubscriptionBarrier(before: writes)
         blocked = BlockedCommands(courier) { [reads, barrier] in
             if $0.requests[0].mayWrite { barrier.add($0) } else { reads.add($0) }

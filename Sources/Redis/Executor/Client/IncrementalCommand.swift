@@ -12,7 +12,9 @@ final class IncrementalCommand {
     private var elements = Bytes()
 
     init(_ request: Request, enqueue: @escaping Enqueue, completion: @escaping (Completion) -> Void) {
-        (self.request, self.enqueue, self.completion) = (request, enqueue, completion)
+        self.request = request
+        self.enqueue = enqueue
+        self.completion = completion
     }
 
     func start() { step = enqueue([request], receive) }

@@ -36,7 +36,10 @@ package final class KeyCensus {
     private var restsUntil: UInt64 = 0
     private var waiters: [(until: UInt64, resume: () -> Void)] = []
 
-    init(_ courier: Courier, enqueue: @escaping Enqueue) { (self.courier, self.enqueue) = (courier, enqueue) }
+    init(_ courier: Courier, enqueue: @escaping Enqueue) {
+        self.courier = courier
+        self.enqueue = enqueue
+    }
 
     /// By numbered database: the last complete count, or else the keys that the first count has found so far.
     package var counts: [KeyCount] { finished ?? current?.counts ?? [] }

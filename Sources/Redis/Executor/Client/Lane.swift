@@ -58,7 +58,9 @@ final class Lane {
     private(set) var resends: UInt64 = 0
 
     init(_ courier: Courier, isForWrites: Bool) {
-        (self.courier, progress, self.isForWrites) = (courier, LeaderProgress(courier), isForWrites)
+        self.courier = courier
+        progress = LeaderProgress(courier)
+        self.isForWrites = isForWrites
         patience = Patience(timeout: courier.settings.timeout, isForWrites: isForWrites)
     }
 

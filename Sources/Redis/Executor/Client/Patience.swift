@@ -11,7 +11,10 @@ struct Patience {
     /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
     private(set) var margin: UInt64 = 0
 
-    init(timeout: UInt64, isForWrites: Bool) { (self.timeout, self.isForWrites) = (timeout, isForWrites) }
+    init(timeout: UInt64, isForWrites: Bool) {
+        self.timeout = timeout
+        self.isForWrites = isForWrites
+    }
 
     /// Whether the size of a message can explain the lack of a response.
     var waitsForTransfer: Bool { failingSince == nil }

@@ -6,7 +6,10 @@ package struct ClientIdentity: Hashable, Sendable {
     let token: String
     let connection: Int
 
-    package init(token: String = "", connection: Int = 0) { (self.token, self.connection) = (token, connection) }
+    package init(token: String = "", connection: Int = 0) {
+        self.token = token
+        self.connection = connection
+    }
 }
 
 extension ClusterLevel {
@@ -43,7 +46,10 @@ final class Submission {
         _ requests: [Request], from client: ClientIdentity = ClientIdentity(), deadline: UInt64, finalDeadline: UInt64,
         completion: @escaping (Completion) -> Void
     ) {
-        (self.requests, self.client, self.deadline, self.finalDeadline) = (requests, client, deadline, finalDeadline)
+        self.requests = requests
+        self.client = client
+        self.deadline = deadline
+        self.finalDeadline = finalDeadline
         self.completion = completion
     }
 

@@ -25,7 +25,11 @@ struct PendingBatch {
     /// Whether its pops and trims get that error too.
     var onlyDeletes: Bool { batch.mode == .deletes && fullRejections > 0 }
 
-    init(sender: UInt64, batch: Batch, reply: Reply) { (self.sender, self.batch, self.reply) = (sender, batch, reply) }
+    init(sender: UInt64, batch: Batch, reply: Reply) {
+        self.sender = sender
+        self.batch = batch
+        self.reply = reply
+    }
 
     /// Returns whether to run the batch again with fewer writes. A resent batch must write its deduplication record.
     /// Otherwise its listener could only wait, and so would the deletes queued behind the batch.

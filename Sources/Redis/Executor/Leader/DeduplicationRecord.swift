@@ -16,9 +16,11 @@ struct DeduplicationRecord {
 
     /// - Throws: `MalformedBytes`, or the errors of reading.
     init(of sender: UInt64, in keyspace: Keyspace) throws {
-        (self.keyspace, self.sender) = (keyspace, sender)
+        self.keyspace = keyspace
+        self.sender = sender
         guard let first = try read(part: 0) else { return }
-        (number, parts) = (first.number, first.parts)
+        number = first.number
+        parts = first.parts
     }
 
     /// Whether the record of an earlier attempt may have expired by this leader's clock.

@@ -14,7 +14,8 @@ final class Environment: CommandEnvironment {
 
     init(seed: UInt64, now: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
         var random = SplitMix64(seed: seed)
-        (cursors, listeners) = (CursorTable(seed: random.next()), Listeners(seed: random.next(), now: now))
+        cursors = CursorTable(seed: random.next())
+        listeners = Listeners(seed: random.next(), now: now)
         self.makeEngine = makeEngine
     }
 

@@ -47,13 +47,18 @@ final class Executor {
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
         var random = SplitMix64(seed: seed)
-        (self.host, self.layout, limits, jobs) = (host, layout, settings.limits, JobRunner(host: host))
+        self.host = host
+        self.layout = layout
+        limits = settings.limits
+        jobs = JobRunner(host: host)
         environment = Environment(seed: random.next(), now: host.now, makeEngine: settings.makeEngine)
-        (largeLimits, writeSets) = (settings.largeCommits, WriteSetDriver(layout: layout))
+        largeLimits = settings.largeCommits
+        writeSets = WriteSetDriver(layout: layout)
         notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
         replica = LeaderReplica(host: host, layout: layout, limits: limits, writeSets: writeSets, random: random)
         maintenance = Maintenance(host: host, layout: layout, replica: replica, jobs: jobs, writeSets: writeSets)
-        (writesExpectedUntil, arrivalsEnd) = (host.now + Self.writeMemory, host.now + Self.arrivalTime)
+        writesExpectedUntil = host.now + Self.writeMemory
+        arrivalsEnd = host.now + Self.arrivalTime
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {

@@ -33,7 +33,9 @@ final class GroupCommit {
 
     /// - Parameter batches: those that only read come first, so that WATCH never sees an uncommitted write.
     init(_ batches: [PendingBatch], keyspace: Keyspace, source: WatchedSource, environment: Environment, now: UInt64) {
-        (self.batches, self.keyspace, self.source) = (batches, keyspace, source)
+        self.batches = batches
+        self.keyspace = keyspace
+        self.source = source
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.reclaimsImmediately = batches.contains(where: \.isForFullDisk)
         keyspace.hasSubscribers = environment.listeners.expectsEvents

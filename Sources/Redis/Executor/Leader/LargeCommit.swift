@@ -37,11 +37,13 @@ final class LargeCommit {
 
     init(_ keyspace: Keyspace, limits: LargeCommitLimits) throws {
         let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.root)
-        (layout, self.limits) = (keyspace.layout, limits)
+        layout = keyspace.layout
+        self.limits = limits
         partBytes = min(max(records.limits.valueBytes, 4 << 10), Self.longestPart)
         records.beginUnit()
         newRoot = try records.get(root)?.bytes
-        (oldRoot, rootVersion) = (keyspace.initialRoot, try records.version(of: root))
+        oldRoot = keyspace.initialRoot
+        rootVersion = try records.version(of: root)
         uncompared = records.comparisons.filter { $0.key != root }[...]
         isWrite = records.writtenRecords > 0
         phase = isWrite ? .marking : .comparing

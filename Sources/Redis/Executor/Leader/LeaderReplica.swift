@@ -27,7 +27,11 @@ final class LeaderReplica {
         host: any ApplicationHost, layout: KeyLayout, limits: CommandLimits, writeSets: WriteSetDriver,
         random: SplitMix64
     ) {
-        (self.host, self.layout, self.limits, self.writeSets, self.random) = (host, layout, limits, writeSets, random)
+        self.host = host
+        self.layout = layout
+        self.limits = limits
+        self.writeSets = writeSets
+        self.random = random
         incompleteSince = host.now
     }
 

@@ -31,7 +31,10 @@ final class LeaderSource: RecordSource {
     private var work = 0
     private let scans: Scans
 
-    init(_ reader: any PartitionReader, scans: Scans) { (self.reader, self.scans) = (reader, scans) }
+    init(_ reader: any PartitionReader, scans: Scans) {
+        self.reader = reader
+        self.scans = scans
+    }
 
     func continueOnWorker(with reader: any PartitionReader) { (self.reader, isInline) = (reader, false) }
 

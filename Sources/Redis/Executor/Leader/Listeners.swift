@@ -32,7 +32,11 @@ final class Listeners {
 
         var isSubscribed: Bool { takesAllEvents || !topics.isEmpty }
 
-        init(sender: UInt64, id: UInt64, now: UInt64) { (self.sender, self.id, seenAt) = (sender, id, now) }
+        init(sender: UInt64, id: UInt64, now: UInt64) {
+            self.sender = sender
+            self.id = id
+            seenAt = now
+        }
     }
 
     /// In milliseconds: how long a poll is held, and after how long a silent listener is forgotten.
@@ -53,7 +57,10 @@ final class Listeners {
     /// The totals over all sessions. Channels have none, so that ending a session with many of them is fast.
     private(set) var patterns: [Bytes: Int] = [:]
 
-    init(seed: UInt64, now: UInt64) { (random, early) = (SplitMix64(seed: seed), EarlyEvents(now: now)) }
+    init(seed: UInt64, now: UInt64) {
+        random = SplitMix64(seed: seed)
+        early = EarlyEvents(now: now)
+    }
 
     var isEmpty: Bool { sessions.isEmpty }
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }

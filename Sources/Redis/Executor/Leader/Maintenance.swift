@@ -16,7 +16,11 @@ final class Maintenance {
     init(
         host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner, writeSets: WriteSetDriver
     ) {
-        (self.host, self.layout, self.replica, self.jobs, self.writeSets) = (host, layout, replica, jobs, writeSets)
+        self.host = host
+        self.layout = layout
+        self.replica = replica
+        self.jobs = jobs
+        self.writeSets = writeSets
     }
 
     /// Starts the job that is due. Returns whether there was one.

@@ -28,7 +28,9 @@ final class Notifier {
     private var isRootKnown = false
 
     init(layout: KeyLayout, listeners: Listeners, now: UInt64) {
-        (self.layout, self.listeners, heldUntil) = (layout, listeners, now + Self.holdMilliseconds)
+        self.layout = layout
+        self.listeners = listeners
+        heldUntil = now + Self.holdMilliseconds
     }
 
     var needsRoot: Bool { !isRootKnown && !expirations.isEmpty }

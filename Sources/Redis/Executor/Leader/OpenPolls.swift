@@ -10,7 +10,9 @@ struct OpenPolls {
         var reply: ((ApplicationReply) -> Void)?
 
         init(sender: UInt64, due: UInt64, reply: @escaping (ApplicationReply) -> Void) {
-            (self.sender, self.due, self.reply) = (sender, due, reply)
+            self.sender = sender
+            self.due = due
+            self.reply = reply
         }
     }
 

@@ -12,7 +12,10 @@ final class PendingView: RecordSource {
     private var root: (version: Version, marker: WriteSetMarker)?
 
     init(_ pending: PendingWrites, over base: any RecordSource, in layout: KeyLayout, wall: UInt64) {
-        (self.pending, self.base, self.layout, self.wall) = (pending, base, layout, wall)
+        self.pending = pending
+        self.base = base
+        self.layout = layout
+        self.wall = wall
     }
 
     /// For a key that has been read.

@@ -17,7 +17,8 @@ final class PendingWrites {
     private let steps: Set<Int>
 
     init(_ marker: WriteSetMarker, _ writeSet: WriteSet?) {
-        (id, steps) = (marker.id, Set(marker.remainingSteps))
+        id = marker.id
+        steps = Set(marker.remainingSteps)
         let unsorted: [Write] = marker.remainingSteps.flatMap { step in
             (writeSet?.writes(of: step) ?? []).enumerated().map {
                 Write(key: $1.key, value: $1.value, step: step, index: $0)

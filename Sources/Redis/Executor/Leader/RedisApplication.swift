@@ -24,7 +24,9 @@ package final class RedisApplication: PartitionApplication {
 
     /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
     package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
-        (self.host, self.settings, random) = (host, settings, SplitMix64(seed: seed))
+        self.host = host
+        self.settings = settings
+        random = SplitMix64(seed: seed)
     }
 
     package func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {

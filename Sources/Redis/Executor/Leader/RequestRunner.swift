@@ -31,7 +31,9 @@ struct RequestRunner {
     private(set) var hasRemovals = false
 
     init(keyspace: Keyspace, environment: Environment, now: UInt64) {
-        (self.keyspace, self.environment, self.now) = (keyspace, environment, now)
+        self.keyspace = keyspace
+        self.environment = environment
+        self.now = now
     }
 
     /// - Returns: the response, and whether running the request again would have another effect.

@@ -186,7 +186,8 @@ extension ListenerMessage {
 
     init(decoding bytes: Bytes) throws {
         var reader = ByteReader(bytes)
-        (database, sender) = (try reader.sized().text, try reader.fixed())
+        database = try reader.sized().text
+        sender = try reader.fixed()
         cancelledWaiters = try reader.list { try $0.varint() }
         switch try reader.byte() {
         case 0:
@@ -303,11 +304,15 @@ extension PollReply {
 
     init(decoding bytes: Bytes) throws {
         var reader = ByteReader(bytes)
-        (session, offset) = (try reader.fixed(), UInt64(try reader.count()))
+        session = try reader.fixed()
+        offset = UInt64(try reader.count())
         events = try reader.list {
             try $0.flag() ? .message(channel: $0.sized(), $0.sized()) : .wake(waiter: $0.varint())
         }
         listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isAtLeader: $0.flag()) }
-        if reader.remaining > 0 { (isResumed, end) = (try reader.flag(), try reader.leadershipEnd()) }
+        if reader.remaining > 0 {
+            isResumed = try reader.flag()
+            end = try reader.leadershipEnd()
+        }
     }
 }

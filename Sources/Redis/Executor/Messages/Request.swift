@@ -9,11 +9,15 @@ package struct Request: Sendable {
         package var arguments: [Bytes]
 
         package init(_ arguments: [Bytes]) throws(CommandError) {
-            (command, self.arguments) = (try CommandTable.resolve(arguments), arguments)
+            command = try CommandTable.resolve(arguments)
+            self.arguments = arguments
         }
 
         /// For the commands that clients cannot name.
-        package init(_ command: Command, _ arguments: [Bytes]) { (self.command, self.arguments) = (command, arguments) }
+        package init(_ command: Command, _ arguments: [Bytes]) {
+            self.command = command
+            self.arguments = arguments
+        }
 
         /// Its approximate size in memory.
         package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
@@ -32,7 +36,9 @@ package struct Request: Sendable {
         package let version: Version?
 
         package init(database: Int, key: Bytes, version: Version?) {
-            (self.database, self.key, self.version) = (database, key, version)
+            self.database = database
+            self.key = key
+            self.version = version
         }
     }
 
@@ -69,7 +75,10 @@ package struct Request: Sendable {
     var resumePosition: Bytes?
 
     package init(_ body: Body, database: Int = 0, version: ProtocolVersion = .resp2, isWritePermitted: Bool = true) {
-        (self.body, self.database, self.version, self.isWritePermitted) = (body, database, version, isWritePermitted)
+        self.body = body
+        self.database = database
+        self.version = version
+        self.isWritePermitted = isWritePermitted
     }
 
     /// The scripts of a read-only token count as reads, so that they do not queue in front of writes.

@@ -42,7 +42,8 @@ struct RedisRecord {
             guard name.space != nil else { return nil }
             role = RedisRecordValue.tree(ofHead: entry.value) == nil ? .value : .structure
         }
-        (database, isCertain) = (name.database, hasEnvelope)
+        database = name.database
+        isCertain = hasEnvelope
         isInLaterSpace = name.space != nil && !RedisRecordValue.isVisible(name, root: nil)
     }
 

@@ -16,7 +16,10 @@ final class RedisRestore {
 
     /// - Parameter snapshot: identifies the snapshot, so that a restore recognizes its own interrupted run.
     init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode, snapshot: UInt64) {
-        (self.target, self.survey, self.mode, databases) = (target, survey, mode, survey.databases)
+        self.target = target
+        self.survey = survey
+        self.mode = mode
+        databases = survey.databases
         job = snapshot << 1 | (mode == .replace ? 1 : 0)
         pause = RedisPause(target: target, marker: RedisRecord.marker(job: job, run: .random(in: 0...UInt64.max)))
     }

@@ -27,7 +27,10 @@ final class Restore {
         _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8],
         partitions: PartitionSelection? = nil, tokens: SnapshotTokens.Plan
     ) {
-        (self.source, self.target, self.mode, self.tokens) = (source, target, mode, tokens)
+        self.source = source
+        self.target = target
+        self.mode = mode
+        self.tokens = tokens
         survey = SnapshotSurvey(scope: prefix, partitions: partitions, isExpiryExact: target.hasFullLevel)
         writer = RestoreWriter(target, survey, mode: mode)
     }

@@ -29,7 +29,9 @@ struct RestoreFloor {
         throws(CommandFailure)
     {
         self.scope = scope.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }.joined()
-        (self.target, support, self.minimum) = (target, target.support, minimum)
+        self.target = target
+        support = target.support
+        self.minimum = minimum
         guard support?.mayRaiseVersions != true else { return }
         let message =
             "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "

@@ -22,7 +22,8 @@ final class RestoreSource {
     private var pending: [SnapshotRecord]?
 
     init(_ input: SnapshotInput, temporaryDirectory: String) throws {
-        (feed, directory) = (Feed(input), temporaryDirectory)
+        feed = Feed(input)
+        directory = temporaryDirectory
         reader = try SnapshotReader(read: feed.read)
     }
 

@@ -21,8 +21,10 @@ struct RestoreTarget: Sendable {
 
         init(_ stored: Stored) {
             redisRole = RedisRecord(stored.entry)?.role
-            (key, version) = (stored.entry.key, stored.version)
-            (valueHash, expiresAt) = (SnapshotIndex.hash(stored.entry.value), stored.entry.expiresAt)
+            key = stored.entry.key
+            version = stored.version
+            valueHash = SnapshotIndex.hash(stored.entry.value)
+            expiresAt = stored.entry.expiresAt
         }
     }
 
@@ -39,7 +41,9 @@ struct RestoreTarget: Sendable {
     let options: TargetOptions
 
     init(_ options: TargetOptions, temporaryDirectory: String) async throws {
-        (self.options, self.temporaryDirectory, client) = (options, temporaryDirectory, options.client())
+        self.options = options
+        self.temporaryDirectory = temporaryDirectory
+        client = options.client()
         // A wrong address must not look like a temporarily busy cluster.
         name = try await client.document("/health", as: ClusterNameDocument.self).cluster
         support = try await BackupSupport.fetch(from: client)

@@ -11,7 +11,8 @@ final class RestoreWriter {
     private let bar = ProgressBar()
 
     init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode) {
-        (self.survey, self.mode) = (survey, mode)
+        self.survey = survey
+        self.mode = mode
         writer = ImportWriter(
             store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring,
             isExpiryExact: target.hasFullLevel)

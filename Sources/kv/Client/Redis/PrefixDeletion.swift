@@ -8,7 +8,9 @@ struct PrefixDeletion {
     private var deleted: Int = 0
 
     init(_ reader: KeyReader, prefix: String) {
-        (self.reader, databases, self.prefix) = (reader, RedisDatabases(reader: reader), prefix)
+        self.reader = reader
+        databases = RedisDatabases(reader: reader)
+        self.prefix = prefix
     }
 
     /// Returns the number of keys that were deleted, or would be.

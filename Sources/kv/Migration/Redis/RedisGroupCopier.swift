@@ -17,8 +17,10 @@ struct RedisGroupCopier: Sendable {
         init(_ reply: Reply) throws {
             let row: [Reply] = try reply.items()
             guard row.count >= 4 else { throw Reply.unexpected }
-            (id, consumer) = (try row[0].bytes(), try row[1].bytes())
-            (idleTime, deliveries) = (try row[2].integer(), try row[3].integer())
+            id = try row[0].bytes()
+            consumer = try row[1].bytes()
+            idleTime = try row[2].integer()
+            deliveries = try row[3].integer()
         }
 
         var state: [Bytes] { [id, consumer, Bytes(decimal: deliveries)] }

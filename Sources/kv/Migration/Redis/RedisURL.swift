@@ -13,7 +13,10 @@ struct RedisURL: Sendable, CustomStringConvertible {
 
     var description: String { "\(usesTLS ? "rediss" : "redis")://\(address)" }
 
-    init(address: NetworkAddress, usesTLS: Bool) { (self.address, self.usesTLS) = (address, usesTLS) }
+    init(address: NetworkAddress, usesTLS: Bool) {
+        self.address = address
+        self.usesTLS = usesTLS
+    }
 
     /// - Parameter role: names the URL in errors, which never quote it because it may contain a password.
     init(_ text: String, role: String) throws {

@@ -29,7 +29,11 @@ struct RedisValueReader {
 
     /// - Parameter valueLimit: the longest string or element that the target accepts, in bytes.
     init(_ source: RedisConnection, key: Bytes, type: ValueType, budget: Budget, valueLimit: Int) {
-        (self.source, self.key, self.type, self.budget, self.valueLimit) = (source, key, type, budget, valueLimit)
+        self.source = source
+        self.key = key
+        self.type = type
+        self.budget = budget
+        self.valueLimit = valueLimit
         pageLength = budget == .small ? RedisElements.maximumCount : 8
     }
 

@@ -12,7 +12,9 @@ struct RedisRecordExport {
     private var scanned: String?
 
     init(_ reader: KeyReader, prefix: String, temporaryDirectory: String) {
-        (self.reader, self.prefix, self.temporaryDirectory) = (reader, prefix, temporaryDirectory)
+        self.reader = reader
+        self.prefix = prefix
+        self.temporaryDirectory = temporaryDirectory
     }
 
     /// - Parameter entry: the next entry of the listing, in which a database's internal records precede its values.

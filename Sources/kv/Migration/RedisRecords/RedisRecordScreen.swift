@@ -26,7 +26,9 @@ struct RedisRecordScreen: ImportSource {
 
     init(_ source: ExportReader, _ reader: KeyReader, _ report: ImportReport, overwrites: Bool) {
         self.report = report
-        (self.source, databases, self.overwrites) = (source, RedisDatabases(reader: reader), overwrites)
+        self.source = source
+        databases = RedisDatabases(reader: reader)
+        self.overwrites = overwrites
     }
 
     /// The databases that were held back. They are complete once `next` has returned `nil`.

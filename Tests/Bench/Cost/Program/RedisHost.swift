@@ -27,7 +27,8 @@ final class RedisHost: ClientHost {
 
     init(_ cluster: Cluster) throws {
         guard let layout = KeyLayout(database: Self.database) else { throw Failure("the database's name is invalid") }
-        (self.cluster, partition) = (cluster, layout.root.partition(of: Cluster.partitions))
+        self.cluster = cluster
+        partition = layout.root.partition(of: Cluster.partitions)
     }
 
     var now: UInt64 { cluster.clock.monotonicMilliseconds() }

@@ -28,7 +28,10 @@ struct LeftBehindChecks {
 
     private init(_ cluster: SimulatedCluster) {
         let hosts = cluster.time.random.shuffled(cluster.hosts)
-        (self.cluster, time, survivor, dropped) = (cluster, cluster.time, hosts[0], Array(hosts.dropFirst()))
+        self.cluster = cluster
+        time = cluster.time
+        survivor = hosts[0]
+        dropped = Array(hosts.dropFirst())
     }
 
     private func run() throws {

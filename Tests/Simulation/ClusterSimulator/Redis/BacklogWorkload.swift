@@ -16,7 +16,10 @@ final class BacklogWorkload: RedisWorkload {
     private var pops: [RedisCall] = []
     private var lastEntry = 0
 
-    init(_ clients: RedisClients) { (self.clients, time) = (clients, clients.time) }
+    init(_ clients: RedisClients) {
+        self.clients = clients
+        time = clients.time
+    }
 
     /// Call before the faults. A healthy cluster needs no retry, which would add an element twice.
     func fill() {

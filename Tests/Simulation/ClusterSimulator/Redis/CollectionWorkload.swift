@@ -19,7 +19,8 @@ final class CollectionWorkload: RedisWorkload {
     private var reads: [RedisCall] = []
 
     init(_ clients: RedisClients) {
-        (self.clients, time) = (clients, clients.time)
+        self.clients = clients
+        time = clients.time
         type = time.random.pick(Self.types)
     }
 

@@ -53,7 +53,10 @@ final class EventWorkload: RedisWorkload {
     private var inboxes: [Inbox] = []
     private var writes: [Write] = []
 
-    init(_ clients: RedisClients) { (self.clients, time) = (clients, clients.time) }
+    init(_ clients: RedisClients) {
+        self.clients = clients
+        time = clients.time
+    }
 
     func step(at listener: RedisListener) {
         guard settings.contains(where: { $0.reply != nil }) else {

@@ -13,7 +13,10 @@ final class QueueWorkload: RedisWorkload {
         var pushes: [(job: String, call: RedisCall)] = []
         var pops: [RedisCall] = []
 
-        init(_ name: String, isMoved: Bool) { (self.name, self.isMoved) = (name, isMoved) }
+        init(_ name: String, isMoved: Bool) {
+            self.name = name
+            self.isMoved = isMoved
+        }
 
         var waiting: [RedisCall] { pops.filter(\.isWaiting) }
     }
@@ -22,7 +25,10 @@ final class QueueWorkload: RedisWorkload {
     private let time: Timeline
     private var queues: [Queue] = []
 
-    init(_ clients: RedisClients) { (self.clients, time) = (clients, clients.time) }
+    init(_ clients: RedisClients) {
+        self.clients = clients
+        time = clients.time
+    }
 
     func step(at listener: RedisListener) {
         if queues.isEmpty || time.random.chance(0.1) {

@@ -19,7 +19,11 @@ final class RedisCall: CustomStringConvertible {
     private(set) var ended = UInt64.max
 
     init(_ id: Int, _ text: String, _ request: Request, listener: RedisListener, now: UInt64) {
-        (self.id, self.text, self.request, self.listener, invoked) = (id, text, request, listener, now)
+        self.id = id
+        self.text = text
+        self.request = request
+        self.listener = listener
+        invoked = now
     }
 
     var description: String {

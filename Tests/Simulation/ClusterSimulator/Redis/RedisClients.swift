@@ -27,7 +27,10 @@ final class RedisClients {
         ] + [backlog].compactMap(\.self)
     private(set) lazy var backlog = cluster.scenario.space.map { _ in BacklogWorkload(self) }
 
-    init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
+    init(_ cluster: SimulatedCluster) {
+        self.cluster = cluster
+        time = cluster.time
+    }
 
     var listeners: [RedisListener] { cluster.hosts.compactMap(\.listener) }
     /// Listings are not verified (see docs/reference/storage.md), so KEYS and the reclaimer may then miss records.

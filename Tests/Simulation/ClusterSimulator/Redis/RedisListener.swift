@@ -18,7 +18,9 @@ final class RedisListener: ClientHost, @unchecked Sendable {
     private var nextAdvance = UInt64.max
 
     init(_ process: NodeProcess, scenario: RedisScenario, partitions: Int, time: Timeline) {
-        (self.process, self.scenario, self.time) = (process, scenario, time)
+        self.process = process
+        self.scenario = scenario
+        self.time = time
         partition = RedisScenario.layout.root.partition(of: partitions)
         let settings = DatabaseClient.Settings(
             database: RedisScenario.database, sender: time.random.next(), address: "\(process.name):4",

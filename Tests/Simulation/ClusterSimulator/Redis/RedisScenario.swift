@@ -30,7 +30,8 @@ struct RedisScenario {
         hasWorker = random.chance(0.7)
         isHurried = random.chance(0.5)
         if random.chance(0.5), !isCalm {
-            (largeCommits.undividedRecords, largeCommits.stepRecords) = (random.pick([6, 12]), 3)
+            largeCommits.undividedRecords = random.pick([6, 12])
+            largeCommits.stepRecords = 3
         }
     }
 
@@ -66,7 +67,10 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     private var lastReads: [Key: Record] = [:]
 
     init(_ base: any ApplicationHost, scenario: RedisScenario, process: NodeProcess, time: Timeline) {
-        (self.base, self.scenario, self.process, self.time) = (base, scenario, process, time)
+        self.base = base
+        self.scenario = scenario
+        self.process = process
+        self.time = time
     }
 
     var now: UInt64 { base.now }

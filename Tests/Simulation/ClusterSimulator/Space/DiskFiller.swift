@@ -22,7 +22,9 @@ final class DiskFiller: @unchecked Sendable {
     private var lastShortage: UInt64?
 
     init(_ cluster: SimulatedCluster, space: SpaceScenario) {
-        (self.cluster, self.space, time) = (cluster, space, cluster.time)
+        self.cluster = cluster
+        self.space = space
+        time = cluster.time
     }
 
     func start() {

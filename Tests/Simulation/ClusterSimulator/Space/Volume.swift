@@ -13,7 +13,10 @@ struct Volume {
     private(set) var fileBytes = 0
     private(set) var liveBytes = 0
 
-    init(capacity: Int, keepsPages: Bool) { (self.capacity, self.keepsPages) = (capacity, keepsPages) }
+    init(capacity: Int, keepsPages: Bool) {
+        self.capacity = capacity
+        self.keepsPages = keepsPages
+    }
 
     var reusableBytes: Int { fileBytes - liveBytes }
 

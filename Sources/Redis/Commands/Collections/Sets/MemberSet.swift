@@ -6,7 +6,8 @@ final class MemberSet {
 
     /// - Throws: `CommandError.wrongType` if the key has another type.
     init(_ key: Bytes, _ context: CommandContext) throws {
-        (collection, keyspace) = (try .openOrCreate(key, as: .set, context), context.keyspace)
+        collection = try .openOrCreate(key, as: .set, context)
+        keyspace = context.keyspace
     }
 
     /// Replaces the key's value and expiry, whatever its type.

@@ -21,7 +21,9 @@ final class SortedSet {
     }
 
     private init(_ key: Bytes, _ collection: TreeCollection, _ context: CommandContext) {
-        (self.key, self.collection, keyspace) = (key, collection, context.keyspace)
+        self.key = key
+        self.collection = collection
+        keyspace = context.keyspace
     }
 
     /// Replaces the key's value and expiry, whatever its type.

@@ -83,7 +83,8 @@ enum SortedSetAlgebra {
         private let budget: RequestBudget
 
         init(_ arguments: [Bytes], _ operation: Operation, _ output: Output, _ context: CommandContext) throws {
-            (maximumBytes, budget) = (context.limits.readBytes, context.budget)
+            maximumBytes = context.limits.readBytes
+            budget = context.budget
             var rest = arguments[(output == .store ? 2 : 1)...]
             let keyCount = try rest.removeFirst().integer()
             guard keyCount >= 1 else {

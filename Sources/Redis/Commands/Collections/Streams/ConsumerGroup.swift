@@ -42,14 +42,19 @@ final class ConsumerGroup {
     /// The group is not stored until `move` is called.
     init(creating name: Bytes, of stream: EntryStream) throws {
         try stream.groupTree.tree.store.keyspace.checkLength(name.count)
-        (self.stream, self.name, number) = (stream, name, stream.newNumber())
+        self.stream = stream
+        self.name = name
+        number = stream.newNumber()
     }
 
     private init(_ name: Bytes, stored: Bytes, of stream: EntryStream) throws {
         let fields: (number: Int, lastID: StreamID, read: UInt64) = try stream.groupTree.tree.store.decode(stored) {
             (try $0.count(), try StreamID(&$0), try $0.varint())
         }
-        (self.stream, self.name, number, lastID) = (stream, name, fields.number, fields.lastID)
+        self.stream = stream
+        self.name = name
+        number = fields.number
+        lastID = fields.lastID
         entriesRead = fields.read == 0 ? nil : Int64(bitPattern: fields.read - 1)
     }
 

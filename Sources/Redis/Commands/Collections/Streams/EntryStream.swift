@@ -32,7 +32,10 @@ final class EntryStream {
     }
 
     init(_ key: Bytes, _ collection: TreeCollection, exists: Bool = true) throws {
-        (self.key, self.collection, self.exists, keyspace) = (key, collection, exists, collection.store.keyspace)
+        self.key = key
+        self.collection = collection
+        self.exists = exists
+        keyspace = collection.store.keyspace
         metadata =
             try exists
             ? collection.store.decode(collection.metadata) { try StreamMetadata(&$0, count: collection.count) }

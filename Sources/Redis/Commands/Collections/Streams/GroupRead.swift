@@ -14,7 +14,9 @@ struct GroupRead {
     private init(_ arguments: [Bytes], _ context: CommandContext) throws {
         options = try StreamReadOptions(arguments, allowsGroup: true, now: context.now)
         guard let names = options.names else { throw CommandError("Missing GROUP option for XREADGROUP") }
-        (self.names, self.context, allowance) = (names, context, DeliveryAllowance(context))
+        self.names = names
+        self.context = context
+        allowance = DeliveryAllowance(context)
     }
 
     private mutating func run(_ arguments: [Bytes]) throws -> Reply {

@@ -16,7 +16,8 @@ struct StreamClaim {
     private var lastID: StreamID = .min
 
     private init(_ arguments: [Bytes], now: UInt64) throws {
-        (self.now, deliveredAt) = (now, now)
+        self.now = now
+        deliveredAt = now
         idleTime = try arguments[4].integer(
             or: CommandError("Invalid min-idle-time argument for \(arguments[0].keyword.uppercased())"))
     }

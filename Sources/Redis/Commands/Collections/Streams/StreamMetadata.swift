@@ -40,8 +40,10 @@ extension StreamMetadata {
     init(_ reader: inout ByteReader, count: Int) throws {
         self.init(lastID: try StreamID(&reader), entriesAdded: Int64(count), isExtended: reader.remaining > 0)
         guard isExtended else { return }
-        (maxDeletedID, entriesAdded) = (try StreamID(&reader), Int64(bitPattern: try reader.varint()))
-        (lastNumber, destroyedGroups) = (try reader.count(), try reader.list { try $0.count() })
+        maxDeletedID = try StreamID(&reader)
+        entriesAdded = Int64(bitPattern: try reader.varint())
+        lastNumber = try reader.count()
+        destroyedGroups = try reader.list { try $0.count() }
     }
 }
 

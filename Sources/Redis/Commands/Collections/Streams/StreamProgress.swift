@@ -7,7 +7,8 @@ struct StreamProgress {
     private let length: Int64
 
     init(_ stream: EntryStream) throws {
-        (metadata, length) = (stream.metadata, Int64(stream.count))
+        metadata = stream.metadata
+        length = Int64(stream.count)
         firstID = stream.count == 0 ? .min : try stream.id(at: 0)
     }
 

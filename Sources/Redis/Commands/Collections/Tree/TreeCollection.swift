@@ -28,7 +28,8 @@ final class TreeCollection {
 
     /// An empty collection without an expiry. Saving it replaces the key's value, whatever its type.
     init(replacing key: Bytes, as type: ValueType, _ context: CommandContext) {
-        (entry, database) = (Entry(type: type, payload: []), context.database)
+        entry = Entry(type: type, payload: [])
+        database = context.database
         store = TreeStore(owner: key, keyspace: context.keyspace)
     }
 
@@ -38,7 +39,8 @@ final class TreeCollection {
     }
 
     init(_ key: Bytes, entry: Entry, in database: Int, of keyspace: Keyspace) throws {
-        (self.entry, self.database) = (entry, database)
+        self.entry = entry
+        self.database = database
         var reader = ByteReader(entry.payload)
         do {
             store = TreeStore(owner: key, keyspace: keyspace, entry: entry, lastPage: try reader.count())

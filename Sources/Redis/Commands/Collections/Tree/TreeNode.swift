@@ -74,7 +74,11 @@ final class TreeNode {
             }
         }
         guard height == 0 || total > 0 else { throw MalformedBytes() }
-        (self.height, self.bytes, self.offsets, self.children, self.total) = (height, bytes, offsets, children, total)
+        self.height = height
+        self.bytes = bytes
+        self.offsets = offsets
+        self.children = children
+        self.total = total
         isDirty = false
     }
 

@@ -25,9 +25,12 @@ final class TreeStore {
     private lazy var prefix = keyspace.layout.pages(of: id)
 
     init(owner: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
-        (self.owner, self.keyspace, self.lastPage) = (owner, keyspace, lastPage)
+        self.owner = owner
+        self.keyspace = keyspace
+        self.lastPage = lastPage
         budget = keyspace.budget
-        (id, pageCount) = (entry?.tree ?? 0, entry?.pageCount ?? 0)
+        id = entry?.tree ?? 0
+        pageCount = entry?.pageCount ?? 0
         // A head holds up to two roots, and should not exceed the node's limit on values.
         capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
     }

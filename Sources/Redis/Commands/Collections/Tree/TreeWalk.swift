@@ -12,7 +12,9 @@ struct TreeWalk {
     private var visitedItems = 0
 
     init(store: TreeStore, reversed: Bool, prefetching parts: Tree.Parts?) {
-        (self.store, isReversed, self.parts) = (store, reversed, parts)
+        self.store = store
+        isReversed = reversed
+        self.parts = parts
     }
 
     /// Calls `body` with a leaf, the index of a cell in it and the cell's rank, until `body` returns false.
