@@ -323,7 +323,7 @@ let package = Package(
                 "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", argumentParser, logging, nioCore,
             ], path: "Tests/Simulation/ClusterSimulator", swiftSettings: strict),
         .target(
-            name: "KVBrokenEngine", dependencies: ["KVProtocols", "KVByteStore"], path: "Tests/Support/BrokenEngine",
+            name: "KVBrokenBackend", dependencies: ["KVProtocols", "KVByteStore"], path: "Tests/Support/BrokenBackend",
             swiftSettings: strict),
         .target(
             name: "KVSwiftPlugin",
@@ -343,7 +343,7 @@ let package = Package(
         .executableTarget(
             name: "kv-conformance-worker",
             dependencies: [
-                "KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols", "KVLaxBackend", "KVSQLiteBackend",
+                "KVConformance", "KVBackends", "KVBrokenBackend", "KVProtocols", "KVLaxBackend", "KVSQLiteBackend",
             ],
             path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
         .executableTarget(
@@ -361,7 +361,7 @@ let package = Package(
             "KVBackendsTests",
             [
                 "KVProtocols", "KVConformance", "KVBackends", "KVFileBackend", "KVPluginBackend", "KVStorage",
-                "KVBrokenEngine", "kv-conformance-worker", "KVByteStore", "KVLaxBackend", "KVSimulatedStorage",
+                "KVBrokenBackend", "kv-conformance-worker", "KVByteStore", "KVLaxBackend", "KVSimulatedStorage",
                 "KVSplittingBackend",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
                 .target(name: "KVLMDBBackend", condition: .when(traits: ["LMDB"])),

@@ -18,7 +18,7 @@ package struct DirectoryTree {
     /// Makes all directory entries durable, and also all file contents if `files` is set.
     package func sync(files: Bool) throws(StorageError) {
         try Self.walk(root) { path, status throws(StorageError) in
-            if status.st_mode & S_IFMT == S_IFDIR { return try Posix.syncFolder(path) }
+            if status.st_mode & S_IFMT == S_IFDIR { return try Posix.syncDirectory(path) }
             guard files, status.st_mode & S_IFMT == S_IFREG else { return }
             let descriptor = try Posix.open(path, O_RDONLY, "open the file")
             defer { _ = Posix.close(descriptor) }

@@ -19,13 +19,13 @@ package final class FileLock: StorageLock, @unchecked Sendable {
             let holder = try FileLock.holder(descriptor, path: path)
             throw StorageError(.inUse, conflict(holder.isEmpty ? "(unknown)" : holder), path: path)
         }
-        try noteHolder(path)
+        try writeHolder(path)
     }
 
     /// Writes the process ID. It overwrites the old content before truncating, because a full disk has no space for an
     /// empty file's first bytes. If there is no space or the block is bad, the file names no holder, but the lock still
     /// works.
-    private func noteHolder(_ path: String) throws(StorageError) {
+    private func writeHolder(_ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
         guard isWritten || [ENOSPC, EDQUOT, EIO].contains(errno) else {

@@ -23,7 +23,7 @@ package final class FileReplacement {
     ///   - length: the exact length of the content in bytes, which is then allocated in advance, or 0 if unknown.
     package init(
         _ path: String, suffix: String = ".new", length: Int = 0,
-        on disk: any StorageDisk = SystemDisk(followsFolderLinks: true)
+        on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)
     ) throws(StorageError) {
         file = try Self.create(path + suffix, length: length, on: disk)
         self.disk = disk
@@ -35,7 +35,7 @@ package final class FileReplacement {
     /// - Parameter keepingPermissions: whether the new file gets the owner, group and mode of the old one.
     package static func write(
         _ bytes: [UInt8], to path: String, suffix: String = ".new", keepingPermissions: Bool = false,
-        on disk: any StorageDisk = SystemDisk(followsFolderLinks: true)
+        on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)
     ) throws(StorageError) {
         let replacement = try FileReplacement(path, suffix: suffix, length: bytes.count, on: disk)
         do {
@@ -58,7 +58,7 @@ package final class FileReplacement {
         defer { file.close() }
         try file.sync()
         try disk.rename(temporary, to: path)
-        try disk.syncFolder(parentFolder(of: path))
+        try disk.syncDirectory(parentDirectory(of: path))
     }
 
     /// Deletes the temporary file. May follow a failed `commit`.

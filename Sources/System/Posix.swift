@@ -45,7 +45,7 @@ package enum Posix {
     }
 
     /// Makes a directory's entries durable, including creations, renames and removals.
-    static func syncFolder(_ path: String) throws(StorageError) {
+    static func syncDirectory(_ path: String) throws(StorageError) {
         let descriptor = try open(path, O_RDONLY | O_DIRECTORY, "open the directory")
         defer { _ = close(descriptor) }
         guard fsync(descriptor) == 0 else { throw error("sync the directory", path: path) }

@@ -7,16 +7,16 @@ import KVProtocols
 /// Paths are plain strings.
 ///
 /// **Durability:** A file's content is durable after its `sync`. The creation, renaming or removal of a file or
-/// directory is durable after `syncFolder` on its parent directory. Neither implies the other. `rename` is atomic:
+/// directory is durable after `syncDirectory` on its parent directory. Neither implies the other. `rename` is atomic:
 /// after a crash, the file has either the old name or the new one.
 package protocol StorageDisk: Sendable {
-    /// Creates one directory with mode 0700. It is not durable until `syncFolder` is called on its parent.
-    func makeFolder(_ path: String) throws(StorageError) -> FolderCreation
+    /// Creates one directory with mode 0700. It is not durable until `syncDirectory` is called on its parent.
+    func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation
     /// The permission bits of a directory, except those that a `GroupVolume` imposes; `nil` if the path is not a
     /// directory. Follows symbolic links.
-    func permissions(ofFolder path: String) throws(StorageError) -> UInt32?
+    func permissions(ofDirectory path: String) throws(StorageError) -> UInt32?
     /// The names of all entries in the directory, in no particular order.
-    func names(in folder: String) throws(StorageError) -> [String]
+    func names(in directory: String) throws(StorageError) -> [String]
     func open(_ path: String) throws(StorageError) -> any StorageFile
     /// Creates a file of this length, and preallocates its space. Leaves no file behind if it throws.
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile
@@ -24,21 +24,21 @@ package protocol StorageDisk: Sendable {
     func rename(_ path: String, to new: String) throws(StorageError)
     func remove(_ path: String) throws(StorageError)
     /// Makes creations, renames and removals in the directory durable.
-    func syncFolder(_ path: String) throws(StorageError)
+    func syncDirectory(_ path: String) throws(StorageError)
     /// The free space on the disk that contains a directory.
-    func room(in folder: String) throws(StorageError) -> DiskRoom
+    func space(in directory: String) throws(StorageError) -> DiskSpace
     /// Takes a lock that excludes other processes until it is released.
     /// - Throws: `.inUse` if another process holds the lock.
     func lock(_ path: String) throws(StorageError) -> any StorageLock
 }
 
-/// The result of `StorageDisk.makeFolder`.
-package enum FolderCreation {
+/// The result of `StorageDisk.makeDirectory`.
+package enum DirectoryCreation {
     case made
     /// The path already exists.
     case existed
     /// The parent directory does not exist.
-    case missesParent
+    case parentMissing
 }
 
 /// An open file.
@@ -82,7 +82,7 @@ package protocol StorageLock: AnyObject, Sendable {
 }
 
 /// The size and free space of a disk.
-package struct DiskRoom: Sendable {
+package struct DiskSpace: Sendable {
     /// The size in bytes; 0 if the file system has no fixed size.
     package var total: UInt64
     /// The bytes that this user may still write.
@@ -98,7 +98,7 @@ package struct DiskRoom: Sendable {
 }
 
 /// The directory that contains `path`, without resolving links.
-package func parentFolder(of path: String) -> String {
+package func parentDirectory(of path: String) -> String {
     var trimmed = path[...]
     while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed = trimmed.dropLast() }
     guard let slash = trimmed.lastIndex(of: "/") else { return "." }

@@ -4,14 +4,14 @@ import KVProtocols
 
 /// The real file system.
 package struct SystemDisk: StorageDisk {
-    private let followsFolderLinks: Bool
+    private let followsDirectoryLinks: Bool
 
-    /// - Parameter followsFolderLinks: whether `syncFolder` accepts a symbolic link to a directory. A path from a user
-    ///   may be one; a path inside a data directory must not be.
-    package init(followsFolderLinks: Bool = false) { self.followsFolderLinks = followsFolderLinks }
+    /// - Parameter followsDirectoryLinks: whether `syncDirectory` accepts a symbolic link to a directory. A path from a
+    ///   user may be one; a path inside a data directory must not be.
+    package init(followsDirectoryLinks: Bool = false) { self.followsDirectoryLinks = followsDirectoryLinks }
 
-    package func makeFolder(_ path: String) throws(StorageError) -> FolderCreation {
-        defer { WritingInPlace.begin(in: path) }
+    package func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
+        defer { NoCopyOnWrite.begin(in: path) }
         if mkdir(path, 0o700) == 0 { return .made }
         switch errno {
         case EEXIST:
@@ -20,20 +20,20 @@ package struct SystemDisk: StorageDisk {
             throw StorageError(
                 .invalid, "a symbolic link points to a missing directory; mount its disk or create the directory",
                 path: path)
-        case ENOENT: return .missesParent
+        case ENOENT: return .parentMissing
         default: throw Posix.error("create the directory", path: path)
         }
     }
 
-    package func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
+    package func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
         var status = stat()
         guard stat(path, &status) == 0 else { throw Posix.error("inspect the directory", path: path) }
         guard status.st_mode & S_IFMT == S_IFDIR else { return nil }
         return UInt32(status.st_mode & 0o777) & ~GroupVolume.imposedPermissions(ofDirectory: path)
     }
 
-    package func names(in folder: String) throws(StorageError) -> [String] {
-        guard let stream = opendir(folder) else { throw Posix.error("list the directory", path: folder) }
+    package func names(in directory: String) throws(StorageError) -> [String] {
+        guard let stream = opendir(directory) else { throw Posix.error("list the directory", path: directory) }
         defer { closedir(stream) }
         var names: [String] = []
         errno = 0
@@ -44,7 +44,7 @@ package struct SystemDisk: StorageDisk {
             if name != "." && name != ".." { names.append(name) }
             errno = 0
         }
-        guard errno == 0 else { throw Posix.error("list the directory", path: folder) }
+        guard errno == 0 else { throw Posix.error("list the directory", path: directory) }
         return names
     }
 
@@ -79,14 +79,14 @@ package struct SystemDisk: StorageDisk {
         guard unlink(path) == 0 else { throw Posix.error("remove the file", path: path) }
     }
 
-    package func syncFolder(_ path: String) throws(StorageError) {
-        try Posix.syncFolder(followsFolderLinks ? path + "/." : path)
+    package func syncDirectory(_ path: String) throws(StorageError) {
+        try Posix.syncDirectory(followsDirectoryLinks ? path + "/." : path)
     }
 
-    package func room(in folder: String) throws(StorageError) -> DiskRoom {
+    package func space(in directory: String) throws(StorageError) -> DiskSpace {
         var disk = statvfs()
-        guard statvfs(folder, &disk) == 0 else { throw Posix.error("read the free disk space", path: folder) }
-        return DiskRoom(
+        guard statvfs(directory, &disk) == 0 else { throw Posix.error("read the free disk space", path: directory) }
+        return DiskSpace(
             total: UInt64(disk.f_blocks) * UInt64(disk.f_frsize),
             bytes: FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize),
             files: disk.f_files == 0 ? .max : UInt64(disk.f_favail))

@@ -23,17 +23,17 @@ package enum Terminal {
     package static func write(_ bytes: [UInt8], to stream: Stream = .output) {
         guard !writeAll(bytes, to: stream.rawValue), stream == .output else { return }
         let number = errno
-        if number != EPIPE { complain("cannot write standard output: \(String(cString: strerror(number)))") }
+        if number != EPIPE { printError("cannot write standard output: \(String(cString: strerror(number)))") }
         exit(number == EPIPE ? 128 + SIGPIPE : 1)
     }
 
     package static func print(_ text: String) { write(Array((text + "\n").utf8)) }
 
     /// Prints a human-readable line to standard error.
-    package static func say(_ text: String) { write(Array((text + "\n").utf8), to: .error) }
+    package static func printDiagnostic(_ text: String) { write(Array((text + "\n").utf8), to: .error) }
 
     /// Prints an error to standard error, prefixed with `kv: `.
-    package static func complain(_ text: String) { say("kv: " + printable(text, keepingLines: true)) }
+    package static func printError(_ text: String) { printDiagnostic("kv: " + printable(text, keepingLines: true)) }
 
     /// The text with its control characters escaped, because the terminal would interpret them.
     package static func printable(_ text: String, keepingLines: Bool = false) -> String {

@@ -29,7 +29,7 @@ package final class WorkerThread: @unchecked Sendable {
         guard sized == 0 else { throw Posix.error("set a thread's stack size", path: "", number: sized) }
         let body = Unmanaged.passRetained(
             Body {
-                WorkerThread.nameCaller(name)
+                WorkerThread.nameCurrentThread(name)
                 run()
             })
         var thread = pthread_t()
@@ -53,7 +53,7 @@ package final class WorkerThread: @unchecked Sendable {
     }
 
     /// Names the calling thread for `top` and debuggers. Failures are ignored, because the name is optional.
-    private static func nameCaller(_ name: StaticString) {
+    private static func nameCurrentThread(_ name: StaticString) {
         let descriptor = Posix.retrying { Int(open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)) }
         guard descriptor >= 0 else { return }
         _ = Posix.retrying { write(Int32(descriptor), name.utf8Start, name.utf8CodeUnitCount) }

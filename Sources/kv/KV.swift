@@ -78,13 +78,13 @@ struct KV: AsyncParsableCommand {
     private static func end(with error: any Error, in command: (any ParsableCommand.Type)?) -> Never {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.complain(hint) }
+            if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.printError(hint) }
             // The parser quotes arguments without escaping them.
             let message: String = command.flatMap { Invocation.message(for: error, in: $0) } ?? fullMessage(for: error)
             Output.note(RawArguments.hidingPasswords(in: message))
             exit(withError: ExitCode.validationFailure)
         }
-        if !failure.message.isEmpty { Terminal.complain(RawArguments.hidingPasswords(in: failure.message)) }
+        if !failure.message.isEmpty { Terminal.printError(RawArguments.hidingPasswords(in: failure.message)) }
         exit(withError: ExitCode(failure.code.rawValue))
     }
 }

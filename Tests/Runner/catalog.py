@@ -25,7 +25,7 @@ PARTS_OF_ALL = {"unit", "extended", "tools", "system", "simulation", "slow"}
 SHORT = {"TEST_SHORT": "1"}
 """Leaves out the example backends, and runs a sample of the slowest tests' seeds and arguments."""
 SIMULATOR = ".build/release/kv-cluster-sim"
-BROKEN = "BrokenEngineTests/"
+BROKEN = "BrokenBackendTests/"
 CONFORMANCE = r"ConformanceTests/conformance\("
 DIVIDED = {
     "KVControllerTests": "SimulationTests/|ControllerTests/",

@@ -29,7 +29,7 @@ final class OrderedStore: RawStore {
 
     // MARK: Reading
 
-    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         do {
             try StoredKey.with(place, key) { try store.read($0, found: found) }
         } catch {
@@ -39,7 +39,7 @@ final class OrderedStore: RawStore {
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
         guard range.prefix.count <= Key.maximumLength else { return }
-        let place = RawPlace(isMetadata: false, partition: range.partition)
+        let place = RawMapID(isMetadata: false, partition: range.partition)
         let start = StoredKey.compare(range.after, range.prefix) > 0 ? range.after : range.prefix
         try scan(from: StoredKey.bytes(place, start), prefix: StoredKey.bytes(place, range.prefix)) { stored, value in
             let key = Bytes(rebasing: stored[StoredKey.placeLength...])
@@ -65,7 +65,7 @@ final class OrderedStore: RawStore {
         for case (let index, .wipe(let partition)) in batch.enumerated() { lastWipes[partition] = index }
         for partition in lastWipes.keys {
             for isMetadata in [false, true] {
-                let prefix = StoredKey.bytes(RawPlace(isMetadata: isMetadata, partition: partition))
+                let prefix = StoredKey.bytes(RawMapID(isMetadata: isMetadata, partition: partition))
                 try beforeWriting {
                     try scan(from: prefix, prefix: prefix) { key, _ in
                         changes.add(key, nil)

@@ -36,8 +36,8 @@ struct PageBuilder {
         }
         let record =
             request.values
-            ? StoredForm.record(value, of: key, longest: longest)
-            : StoredForm.header(value, longest: longest)?.record(value: [])
+            ? StoredEncoding.record(value, of: key, longest: longest)
+            : StoredEncoding.header(value, longest: longest)?.record(value: [])
         bytes += record?.value?.count ?? 0
         last = key
         page.entries.append(ScanPage.Entry(key: key, record: record))

@@ -23,7 +23,7 @@ struct RawBatch: ~Copyable {
         switch operation {
         case .put(_, let key, let record): key.bytes.count + RecordHeader.length + (record.value?.count ?? 0)
         case .purge(_, let key): key.bytes.count
-        case .metadata(_, let name, let value): name.utf8.count + StoredForm.checksumLength + (value?.count ?? 0)
+        case .metadata(_, let name, let value): name.utf8.count + StoredEncoding.checksumLength + (value?.count ?? 0)
         case .wipe: 0
         }
     }
@@ -31,13 +31,13 @@ struct RawBatch: ~Copyable {
     private mutating func convert(_ operation: StorageOperation) -> RawOperation {
         switch operation {
         case .put(let partition, let key, let record):
-            return .write(RawPlace(records: partition), key: copy(key.bytes), value: copy(record))
+            return .write(RawMapID(records: partition), key: copy(key.bytes), value: copy(record))
         case .purge(let partition, let key):
-            return .write(RawPlace(records: partition), key: copy(key.bytes), value: nil)
+            return .write(RawMapID(records: partition), key: copy(key.bytes), value: nil)
         case .metadata(let scope, let name, let value):
             let key = copy(Array(name.utf8))
-            guard let value else { return .write(RawPlace(scope), key: key, value: nil) }
-            return .write(RawPlace(scope), key: key, value: copy(StoredForm.metadata(value, scope, name)))
+            guard let value else { return .write(RawMapID(scope), key: key, value: nil) }
+            return .write(RawMapID(scope), key: key, value: copy(StoredEncoding.metadata(value, scope, name)))
         case .wipe(let partition):
             return .wipe(partition: UInt32(partition.rawValue))
         }

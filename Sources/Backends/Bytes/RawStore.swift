@@ -6,7 +6,7 @@ package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
     /// - Parameter maximumBytes: how much of the value is needed; 0 for all of it.
-    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
+    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
     func apply(_ batch: [RawOperation]) throws(StorageError)
@@ -17,7 +17,7 @@ package protocol RawStore: AnyObject, Sendable {
 }
 
 /// Identifies one of a store's maps.
-package struct RawPlace: Hashable, Sendable {
+package struct RawMapID: Hashable, Sendable {
     /// The partition of the node's own metadata.
     package static let node = UInt32.max
 
@@ -57,7 +57,7 @@ package struct RawRange {
 
 package enum RawOperation {
     /// A `nil` value deletes the key.
-    case write(RawPlace, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
+    case write(RawMapID, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
     /// Deletes the partition's records and metadata.
     case wipe(partition: UInt32)
 }
@@ -65,7 +65,7 @@ package enum RawOperation {
 extension [UInt8] {
     /// Like `withUnsafeBytes`, but propagates the typed error.
     @inline(__always)
-    func lending(_ body: (UnsafeRawBufferPointer) throws(StorageError) -> Void) throws(StorageError) {
+    func withBorrowedBytes(_ body: (UnsafeRawBufferPointer) throws(StorageError) -> Void) throws(StorageError) {
         try withUnsafeBufferPointer { bytes throws(StorageError) in try body(UnsafeRawBufferPointer(bytes)) }
     }
 }

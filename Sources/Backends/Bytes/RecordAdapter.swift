@@ -39,33 +39,33 @@ package final class RecordAdapter: StorageBackend {
     // MARK: Reading
 
     package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try lookUp(key.bytes, in: RawPlace(records: partition)) {
-            StoredForm.record($0, of: key, longest: longestRecord)
+        try lookUp(key.bytes, in: RawMapID(records: partition)) {
+            StoredEncoding.record($0, of: key, longest: longestRecord)
         }
     }
 
     package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try lookUp(key.bytes, in: RawPlace(records: partition), maximumBytes: RecordHeader.length) {
-            StoredForm.header($0, longest: longestRecord)?.version
+        try lookUp(key.bytes, in: RawMapID(records: partition), maximumBytes: RecordHeader.length) {
+            StoredEncoding.header($0, longest: longestRecord)?.version
         }
     }
 
     package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
-        try lookUp(Array(name.utf8), in: RawPlace(scope)) { StoredForm.metadata(stored: $0, scope, name) }
+        try lookUp(Array(name.utf8), in: RawMapID(scope)) { StoredEncoding.metadata(stored: $0, scope, name) }
     }
 
     /// - Parameter decode: returns `nil` for bytes that fail verification.
     @inline(__always)
     private func lookUp<Value>(
-        _ key: [UInt8], in place: RawPlace, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
+        _ key: [UInt8], in place: RawMapID, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
     ) throws(StorageError) -> Value? {
         var (value, calls): (Value?, Int) = (nil, 0)
         try gate.use { () throws(StorageError) in
             // The store never receives a lookup for a key that it cannot contain.
-            guard Int(place.partition) < partitions || place.partition == RawPlace.node,
+            guard Int(place.partition) < partitions || place.partition == RawMapID.node,
                 1...Key.maximumLength ~= key.count
             else { return }
-            try key.lending { key throws(StorageError) in
+            try key.withBorrowedBytes { key throws(StorageError) in
                 try store.read(place, key, maximumBytes: maximumBytes) { bytes in
                     calls += 1
                     value = decode(bytes)
@@ -73,7 +73,7 @@ package final class RecordAdapter: StorageBackend {
             }
         }
         guard calls <= 1 else { throw violated("a read returned more than one value") }
-        guard calls == 0 || value != nil else { throw damaged(place) }
+        guard calls == 0 || value != nil else { throw corruption(place) }
         return value
     }
 
@@ -81,8 +81,8 @@ package final class RecordAdapter: StorageBackend {
         var builder = PageBuilder(request, longest: longestRecord)
         try gate.use { () throws(StorageError) in
             guard Int(request.partition.rawValue) < partitions else { return }
-            try (request.after?.bytes ?? []).lending { after throws(StorageError) in
-                try request.prefix.lending { prefix throws(StorageError) in
+            try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
+                try request.prefix.withBorrowedBytes { prefix throws(StorageError) in
                     // A start that is longer than any key gives the same result as its first bytes.
                     let range = RawRange(
                         partition: UInt32(request.partition.rawValue),
@@ -121,7 +121,7 @@ package final class RecordAdapter: StorageBackend {
 
     package func statistics() throws(StorageError) -> BackendStatistics {
         var statistics = try gate.use(store.statistics)
-        statistics.bytesFree = try SystemDisk().room(in: path).bytes
+        statistics.bytesFree = try SystemDisk().space(in: path).bytes
         return statistics
     }
 
@@ -132,7 +132,7 @@ package final class RecordAdapter: StorageBackend {
         try gate.close(store.destroy)
     }
 
-    private func damaged(_ place: RawPlace) -> StorageError {
+    private func corruption(_ place: RawMapID) -> StorageError {
         let what = place.isMetadata ? "metadata" : "a record of partition \(place.partition)"
         return StorageError(
             .damaged, "\(what) fails verification; it must be repaired from another replica", path: path)

@@ -6,12 +6,12 @@ import Synchronization
 /// partly created or partly deleted directory.
 final class StoreDirectory: Sendable {
     /// If measuring the size was slow, the result is cached for this multiple of the time that it took.
-    private static let restFactor = 100
+    private static let cacheTimeFactor = 100
 
     private let parent: String
     private let name: String
     private let secrets: [String]
-    private let disk = SystemDisk(followsFolderLinks: true)
+    private let disk = SystemDisk(followsDirectoryLinks: true)
     private let size = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
 
     /// - Parameter secrets: the option values that errors must not contain.
@@ -28,14 +28,14 @@ final class StoreDirectory: Sendable {
     func open(_ open: (_ path: String) throws -> any ByteStore) throws(StorageError) -> any ByteStore {
         try removeTree(temporaryPath)
         if try !disk.names(in: parent).contains(name) {
-            _ = try disk.makeFolder(temporaryPath)
+            _ = try disk.makeDirectory(temporaryPath)
             do { try open(temporaryPath).close() } catch { throw failure("cannot create the store", error) }
             try DirectoryTree(temporaryPath).sync(files: true)
             try disk.rename(temporaryPath, to: path)
         }
         // A killed process leaves data that is readable, but not yet durable.
         try DirectoryTree(path).sync(files: true)
-        try disk.syncFolder(parent)
+        try disk.syncDirectory(parent)
         let store: any ByteStore
         do { store = try open(path) } catch { throw failure("cannot open the store", error) }
         do throws(StorageError) {
@@ -51,7 +51,7 @@ final class StoreDirectory: Sendable {
     /// The store must be closed.
     func remove() throws(StorageError) {
         try disk.rename(path, to: temporaryPath)
-        try disk.syncFolder(parent)
+        try disk.syncDirectory(parent)
         try removeTree(temporaryPath)
     }
 
@@ -61,7 +61,7 @@ final class StoreDirectory: Sendable {
         let bytes = try DirectoryTree(path).allocatedBytes()
         let took = ContinuousClock.now - start
         // The cap keeps a delay on a busy machine from making the cached size very stale.
-        let rest = min(took * Self.restFactor, .seconds(60))
+        let rest = min(took * Self.cacheTimeFactor, .seconds(60))
         if took > .milliseconds(10) { size.withLock { $0 = (bytes, start + rest) } }
         return bytes
     }

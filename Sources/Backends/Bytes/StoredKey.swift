@@ -9,7 +9,7 @@ enum StoredKey {
     /// Builds the key on the stack.
     @inline(__always)
     static func with<Value>(
-        _ place: RawPlace, _ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) throws -> Value
+        _ place: RawMapID, _ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) throws -> Value
     ) rethrows -> Value {
         try withUnsafeTemporaryAllocation(byteCount: placeLength + key.count, alignment: 1) { bytes in
             bytes[0] = place.isMetadata ? metadata : records
@@ -20,7 +20,7 @@ enum StoredKey {
         }
     }
 
-    static func bytes(_ place: RawPlace, _ key: UnsafeRawBufferPointer = .init(start: nil, count: 0)) -> [UInt8] {
+    static func bytes(_ place: RawMapID, _ key: UnsafeRawBufferPointer = .init(start: nil, count: 0)) -> [UInt8] {
         with(place, key) { Array($0) }
     }
 

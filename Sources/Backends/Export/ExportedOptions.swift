@@ -24,7 +24,8 @@ enum ExportedOptions {
     static func pointer(_ options: [OptionDeclaration]) -> UnsafeRawPointer? {
         UnsafeRawPointer(
             bitPattern: address.withLock { address in
-                let known = address ?? UInt(bitPattern: lasting(options.map(declaration) + [kv_option_declaration()]))
+                let known =
+                    address ?? UInt(bitPattern: leakedCopy(options.map(declaration) + [kv_option_declaration()]))
                 address = known
                 return known
             })
@@ -32,8 +33,8 @@ enum ExportedOptions {
 
     private static func declaration(_ option: OptionDeclaration) -> kv_option_declaration {
         var result = kv_option_declaration()
-        (result.name, result.summary) = (lasting(option.name), lasting(option.summary))
-        result.default_value = lasting(option.defaultValue.text)
+        (result.name, result.summary) = (leakedCopy(option.name), leakedCopy(option.summary))
+        result.default_value = leakedCopy(option.defaultValue.text)
         result.type = UInt32(option.isSecret ? KV_OPTION_SECRET : KV_OPTION_STRING)
         switch option.kind {
         case .integer(let range):
@@ -47,7 +48,7 @@ enum ExportedOptions {
             result.maximum = Int64(exactly: range.upperBound.rounded(.up)) ?? .max
         case .boolean: result.type = UInt32(KV_OPTION_BOOLEAN)
         case .choice(let words) where !words.contains { $0.isEmpty || $0.contains(" ") }:
-            result.choices = lasting(words.joined(separator: " "))
+            result.choices = leakedCopy(words.joined(separator: " "))
         case .choice, .string: break
         }
         return result

@@ -18,18 +18,18 @@ final class ExportedStore: RawStore {
             BackendContext(path: context.path, partitions: 2 * context.partitions + 1, options: context.options))
     }
 
-    private func partition(_ place: RawPlace) -> PartitionID {
-        if place.partition == RawPlace.node { return PartitionID(UInt16(2 * partitions)) }
+    private func partition(_ place: RawMapID) -> PartitionID {
+        if place.partition == RawMapID.node { return PartitionID(UInt16(2 * partitions)) }
         return PartitionID(UInt16(min(place.partition, partitions) + (place.isMetadata ? partitions : 0)))
     }
 
-    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         try backend.read(partition(place), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
     }
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
         var request = ScanRequest(
-            partition: partition(RawPlace(isMetadata: false, partition: range.partition)),
+            partition: partition(RawMapID(isMetadata: false, partition: range.partition)),
             after: range.after.isEmpty ? nil : Key(unchecked: Array(range.after)), prefix: Array(range.prefix),
             limit: 64)
         while true {
@@ -51,7 +51,7 @@ final class ExportedStore: RawStore {
     private func operations(_ operation: RawOperation) -> [StorageOperation] {
         switch operation {
         case .wipe(let number):
-            return [false, true].map { .wipe(partition(RawPlace(isMetadata: $0, partition: number))) }
+            return [false, true].map { .wipe(partition(RawMapID(isMetadata: $0, partition: number))) }
         case .write(let place, let key, let value):
             let key = Key(unchecked: Array(key))
             guard let value else { return [.purge(partition(place), key)] }

@@ -20,7 +20,7 @@ enum ExportedTable {
     static func pointer(_ definition: Definition, for hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
         guard hostABI == UInt32(KV_BACKEND_ABI) else { return nil }
         let address = exported.withLock { exported in
-            let address = exported?.address ?? UInt(bitPattern: lasting([make(definition)]))
+            let address = exported?.address ?? UInt(bitPattern: leakedCopy([make(definition)]))
             exported = exported ?? (definition, address)
             return address
         }
@@ -31,21 +31,22 @@ enum ExportedTable {
         let capabilities = definition.capabilities
         var table = kv_backend_table()
         (table.abi, table.table_size) = (UInt32(KV_BACKEND_ABI), UInt32(MemoryLayout<kv_backend_table>.size))
-        (table.type, table.summary) = (lasting(definition.factory.type), lasting(definition.factory.summary))
+        (table.type, table.summary) = (leakedCopy(definition.factory.type), leakedCopy(definition.factory.summary))
         if capabilities.atomicBatches { table.capabilities |= UInt64(KV_ATOMIC_BATCHES) }
         if capabilities.durable { table.capabilities |= UInt64(KV_DURABLE) }
         if capabilities.orderedScan { table.capabilities |= UInt64(KV_ORDERED_SCAN) }
         if capabilities.blockChecksums { table.capabilities |= UInt64(KV_BLOCK_CHECKSUMS) }
         table.maximum_value_length = UInt64(capabilities.maximumValueLength)
         table.open = { request, store, error in
-            answer(error) { () throws(StorageError) in
+            statusCode(error) { () throws(StorageError) in
                 guard let request, let store else { throw missing }
                 store.pointee = Handle(try ExportedTable.open(request.pointee)).retained()
             }
         }
-        table.close = { store, error in answer(error) { () throws(StorageError) in try Handle.take(store).close() } }
+        table.close = { store, error in statusCode(error) { () throws(StorageError) in try Handle.take(store).close() }
+        }
         table.destroy = { store, error in
-            answer(error) { () throws(StorageError) in try Handle.take(store).destroy() }
+            statusCode(error) { () throws(StorageError) in try Handle.take(store).destroy() }
         }
         addOperations(to: &table)
         return table
@@ -53,15 +54,15 @@ enum ExportedTable {
 
     private static func addOperations(to table: inout kv_backend_table) {
         table.read = { store, space, partition, key, maximumBytes, sink, context, error in
-            answer(error) { () throws(StorageError) in
+            statusCode(error) { () throws(StorageError) in
                 guard let sink else { throw missing }
-                try Handle.store(store).read(RawPlace(space, partition), key.buffer, maximumBytes: maximumBytes) {
+                try Handle.store(store).read(RawMapID(space, partition), key.buffer, maximumBytes: maximumBytes) {
                     sink(context, kv_span($0))
                 }
             }
         }
         table.scan = { store, request, visit, context, error in
-            answer(error) { () throws(StorageError) in
+            statusCode(error) { () throws(StorageError) in
                 guard let scan = request?.pointee, let visit else { throw missing }
                 let range = RawRange(
                     partition: scan.partition, after: scan.after.buffer, prefix: scan.prefix.buffer,
@@ -70,13 +71,13 @@ enum ExportedTable {
             }
         }
         table.apply = { store, operations, count, error in
-            answer(error) { () throws(StorageError) in
+            statusCode(error) { () throws(StorageError) in
                 try Handle.store(store).apply(
                     UnsafeBufferPointer(start: operations, count: count).map(RawOperation.init))
             }
         }
         table.statistics = { store, statistics, error in
-            answer(error) { () throws(StorageError) in
+            statusCode(error) { () throws(StorageError) in
                 guard let statistics else { throw missing }
                 let found = try Handle.store(store).statistics()
                 (statistics.pointee.keys, statistics.pointee.bytes_on_disk) = (found.keys, found.bytesOnDisk)
@@ -122,16 +123,16 @@ private final class Handle {
 }
 
 /// A copy that is never freed.
-func lasting<Element>(_ elements: [Element]) -> UnsafePointer<Element> {
+func leakedCopy<Element>(_ elements: [Element]) -> UnsafePointer<Element> {
     let copy = UnsafeMutablePointer<Element>.allocate(capacity: elements.count)
     copy.initialize(from: elements, count: elements.count)
     return UnsafePointer(copy)
 }
 
 /// A C string that is never freed.
-func lasting(_ text: String) -> UnsafePointer<CChar> { lasting(Array(text.utf8CString)) }
+func leakedCopy(_ text: String) -> UnsafePointer<CChar> { leakedCopy(Array(text.utf8CString)) }
 
-extension RawPlace {
+extension RawMapID {
     fileprivate init(_ space: UInt32, _ partition: UInt32) {
         self.init(isMetadata: space == UInt32(KV_METADATA), partition: partition)
     }
@@ -143,7 +144,7 @@ extension RawOperation {
         self =
             operation.kind == UInt32(KV_WIPE)
             ? .wipe(partition: operation.partition)
-            : .write(RawPlace(operation.space, operation.partition), key: operation.key.buffer, value: value)
+            : .write(RawMapID(operation.space, operation.partition), key: operation.key.buffer, value: value)
     }
 }
 
@@ -153,8 +154,8 @@ extension kv_span {
     fileprivate init(_ buffer: UnsafeRawBufferPointer) { self.init(bytes: buffer.baseAddress, count: buffer.count) }
 }
 
-/// Runs a call and converts its result to the C interface.
-private func answer(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
+/// Runs `body` and returns its C status code. A failure is also described in `error`.
+private func statusCode(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
     do {
         try body()
         return Int32(KV_OK)

@@ -8,20 +8,20 @@ extension FileBackend {
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         for operation in batch { try check(operation) }
         try writing.withLock { writing throws(StorageError) in
-            let folders = try openFolders()
-            try folders.requirePresent()
+            let directories = try openDirectories()
+            try directories.requirePresent()
             do throws(StorageError) {
                 for run in FileBackend.runs(batch) {
                     if case .wipe(let partition)? = run.first {
-                        try wipe(partition, folders, &writing)
+                        try wipe(partition, directories, &writing)
                     } else {
-                        for part in try parts(run, folders) { try apply(part, folders, &writing) }
+                        for part in try parts(run, directories) { try apply(part, directories, &writing) }
                     }
                 }
             } catch {
                 if error.code == .poisoned { isPoisoned.store(true, ordering: .relaxed) }
                 // Deleting the spare files may free enough space.
-                if error.code == .full { removeSpares(&writing, folders) }
+                if error.code == .full { removeSpares(&writing, directories) }
                 throw error
             }
         }
@@ -67,7 +67,7 @@ extension FileBackend {
                 keys.insert(key)
                 hasRemovals = true
             case .metadata(let scope, let name, let value):
-                let file = FileFolders.name(scope, name)
+                let file = FileDirectories.name(scope, name)
                 if names.contains(file) || hasRemovals && value != nil { end() }
                 names.insert(file)
                 hasRemovals = hasRemovals || value == nil
@@ -85,11 +85,11 @@ extension FileBackend {
     /// between the rename and the removal of the old file, opening the backend keeps the newer of the two. That is the
     /// state before this operation, so no later operation may be visible.
     private func parts(
-        _ run: [StorageOperation], _ folders: FileFolders
+        _ run: [StorageOperation], _ directories: FileDirectories
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
         var parts: [ArraySlice<StorageOperation>] = []
         var start = 0
-        for (index, operation) in run.enumerated() where try replacesNewerElsewhere(operation, folders) {
+        for (index, operation) in run.enumerated() where try replacesNewerElsewhere(operation, directories) {
             parts.append(run[start...index])
             start = index + 1
         }
@@ -98,7 +98,7 @@ extension FileBackend {
     }
 
     private func replacesNewerElsewhere(
-        _ operation: StorageOperation, _ folders: FileFolders
+        _ operation: StorageOperation, _ directories: FileDirectories
     ) throws(StorageError) -> Bool {
         guard case .put(let partition, let key, let record) = operation,
             let place = shards[Int(partition.rawValue)].state.withLock({ shard in
@@ -108,7 +108,7 @@ extension FileBackend {
             (place == .tombstone) != record.isTombstone
         else { return false }
         do throws(StorageError) {
-            return try folders.header(place, key).map { $0.version >= record.version } ?? false
+            return try directories.header(place, key).map { $0.version >= record.version } ?? false
         } catch  where error.code == .damaged {
             return false
         }
@@ -129,62 +129,64 @@ extension FileBackend {
     // MARK: Applying a run
 
     private func apply(
-        _ run: ArraySlice<StorageOperation>, _ folders: FileFolders, _ writing: inout FileWriting
+        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writing: inout FileWriterState
     ) throws(StorageError) {
-        let staged = try stage(run, folders, &writing)
-        try movingNames { () throws(StorageError) in try commit(run, staged, folders, &writing) }
+        let staged = try stage(run, directories, &writing)
+        try whileRenaming { () throws(StorageError) in try commit(run, staged, directories, &writing) }
     }
 
     /// Renames the staged files to their final names and removes the files they replace.
     private func commit(
         _ run: ArraySlice<StorageOperation>, _ staged: ArraySlice<(operation: StorageOperation, temporary: String)>,
-        _ folders: FileFolders, _ writing: inout FileWriting
+        _ directories: FileDirectories, _ writing: inout FileWriterState
     ) throws(StorageError) {
         var staged = staged
         var removals = Removals()
         var failure: StorageError?
         do throws(StorageError) {
             for (operation, temporary) in staged {
-                let room = SpareFiles.limit - writing.spares.count
-                try commit(operation, temporary, folders, &removals, sparing: room)
+                let capacity = SpareFiles.limit - writing.spares.count
+                try commit(operation, temporary, directories, &removals, sparing: capacity)
                 staged.removeFirst()
             }
         } catch {
             // A prefix of the run is in place. It is completed below as if it had been the whole run.
             failure = error
-            for (_, temporary) in staged { discard(temporary, folders) }
+            for (_, temporary) in staged { discard(temporary, directories) }
         }
         // New names become durable before old ones are removed: no crash may leave a key with neither.
-        try folders.synced(removals.written)
+        try directories.synced(removals.written)
         // The files become spares only now. Until their removal is durable, a power failure may restore their old
         // names.
         writing.spares.add(removals.replaced)
         spareCount.store(writing.spares.count, ordering: .relaxed)
         if failure == nil {
-            for operation in run { try unlist(operation, folders, &removals) }
+            for operation in run { try removeFromIndex(operation, directories, &removals) }
         }
-        try remove(removals, folders)
+        try remove(removals, directories)
         if let failure { throw failure }
     }
 
     /// Renames a staged file to its final name and updates the index.
     private func commit(
-        _ operation: StorageOperation, _ temporary: String, _ folders: FileFolders, _ removals: inout Removals,
-        sparing room: Int
+        _ operation: StorageOperation, _ temporary: String, _ directories: FileDirectories, _ removals: inout Removals,
+        sparing capacity: Int
     ) throws(StorageError) {
         switch operation {
         case .put(let partition, let key, let record):
             let place: KeyIndex.Place = record.isTombstone ? .tombstone : .value
             try FileName.withName(of: key) { name throws(StorageError) in
                 // Files with hashed names can't be reused, because the attribute that holds their key would remain.
-                let room = FileName.isHashed(name) ? 0 : room
-                try move(temporary, from: folders.temporary, to: folders[place], name, &removals, sparing: room)
+                let capacity = FileName.isHashed(name) ? 0 : capacity
+                try move(
+                    temporary, from: directories.temporary, to: directories[place], name, &removals, sparing: capacity)
             }
             let before = shards[Int(partition.rawValue)].state.withLock { $0.index.set(key, place) }
-            if let before, before != place { removals.add(folders[before], FileName.name(of: key), .predecessor) }
+            if let before, before != place { removals.add(directories[before], FileName.name(of: key), .predecessor) }
         case .metadata(let scope, let name, _):
-            let name = FileFolders.name(scope, name)
-            try move(temporary, from: folders.temporary, to: folders.metadata, name, &removals, sparing: room)
+            let name = FileDirectories.name(scope, name)
+            try move(
+                temporary, from: directories.temporary, to: directories.metadata, name, &removals, sparing: capacity)
         default: break
         }
     }
@@ -192,15 +194,15 @@ extension FileBackend {
     /// Renames a staged file to its final name. The previous file gets the temporary name, if it can be reused and the
     /// limit on spare files allows it.
     private func move(
-        _ temporary: String, from folder: Folder, to target: Folder, _ name: UnsafePointer<CChar>,
-        _ removals: inout Removals, sparing room: Int
+        _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
+        _ removals: inout Removals, sparing capacity: Int
     ) throws(StorageError) {
-        if removals.replaced.count < room, target.isReusable(name, atMost: SpareFiles.longest),
-            folder.exchange(temporary, with: target, name)
+        if removals.replaced.count < capacity, target.isReusable(name, atMost: SpareFiles.longest),
+            directory.exchange(temporary, with: target, name)
         {
             removals.replaced.append(temporary)
         } else {
-            try folder.move(temporary, to: target, as: name)
+            try directory.move(temporary, to: target, as: name)
         }
         removals.wrote(target)
     }

@@ -5,37 +5,40 @@ extension FileBackend {
     /// See `StorageBackend.read`. Opens one file.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         if let record = try valueWithoutIndex(partition, key) { return record }
-        return try find(partition, key) { folders, place throws(StorageError) in try folders.record(place, key) }
+        return try find(partition, key) { directories, place throws(StorageError) in try directories.record(place, key)
+        }
     }
 
     /// See `StorageBackend.version`. Opens one file and reads only its attribute.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try find(partition, key) { folders, place throws(StorageError) in try folders.header(place, key)?.version }
+        try find(partition, key) { directories, place throws(StorageError) in
+            try directories.header(place, key)?.version
+        }
     }
 
     /// Looks up the key and passes its location to `body`, which returns `nil` if the file is gone. A batch may have
     /// moved the record in between, in which case the index has its new location.
     func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
-        _ body: (FileFolders, KeyIndex.Place) throws(StorageError) -> Result?
+        _ body: (FileDirectories, KeyIndex.Place) throws(StorageError) -> Result?
     ) throws(StorageError) -> Result? {
         guard Int(partition.rawValue) < partitions else {
-            _ = try openFolders()
+            _ = try openDirectories()
             return nil
         }
         return try reading { () throws(StorageError) -> Result? in
             var last: KeyIndex.Place?
             while true {
-                let (folders, place) = try withShard(partition) { shard, folders in
-                    (folders, shard.index.place(of: key))
+                let (directories, place) = try withShard(partition) { shard, directories in
+                    (directories, shard.index.place(of: key))
                 }
                 guard let place else { return nil }
-                if let found = try body(folders, place) { return found }
+                if let found = try body(directories, place) { return found }
                 guard place != last else {
                     throw StorageError(
                         .damaged,
                         "a key's file was deleted externally; the record must be repaired from another replica",
-                        path: folders[place].path)
+                        path: directories[place].path)
                 }
                 last = place
             }
@@ -54,10 +57,10 @@ extension FileBackend {
         guard before.isMultiple(of: 2), Int(partition.rawValue) < partitions,
             key.partition(of: partitions) == partition
         else { return nil }
-        let folders = try withShard(partition) { _, folders in folders }
+        let directories = try withShard(partition) { _, directories in directories }
         let record: Record?
         do throws(StorageError) {
-            record = try folders.record(.value, key)
+            record = try directories.record(.value, key)
         } catch {
             // If the error matters, the read through the index encounters it again.
             return nil
@@ -67,7 +70,7 @@ extension FileBackend {
     }
 
     /// Runs `body`, which renames files, updates the index and removes replaced files.
-    func movingNames<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+    func whileRenaming<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         changes.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         defer { changes.add(1, ordering: .sequentiallyConsistent) }

@@ -11,34 +11,34 @@ extension FileBackend {
             case metadata
         }
 
-        fileprivate var files: [(folder: Folder, name: String, origin: Origin)] = []
-        fileprivate var folders: [Folder] = []
+        fileprivate var files: [(directory: OpenDirectory, name: String, origin: Origin)] = []
+        fileprivate var directories: [OpenDirectory] = []
         /// The directories that have new entries.
-        private(set) var written: [Folder] = []
+        private(set) var written: [OpenDirectory] = []
         /// Temporary names of former record files, to be reused.
         var replaced: [String] = []
 
-        mutating func add(_ folder: Folder, _ name: String, _ origin: Origin) {
-            files.append((folder, name, origin))
-            if !folders.contains(where: { $0 === folder }) { folders.append(folder) }
+        mutating func add(_ directory: OpenDirectory, _ name: String, _ origin: Origin) {
+            files.append((directory, name, origin))
+            if !directories.contains(where: { $0 === directory }) { directories.append(directory) }
         }
 
-        mutating func wrote(_ folder: Folder) {
-            if !written.contains(where: { $0 === folder }) { written.append(folder) }
+        mutating func wrote(_ directory: OpenDirectory) {
+            if !written.contains(where: { $0 === directory }) { written.append(directory) }
         }
     }
 
     /// Removes deleted records from the index, so that no reader looks for a file that is about to be deleted.
-    func unlist(
-        _ operation: StorageOperation, _ folders: FileFolders, _ removals: inout Removals
+    func removeFromIndex(
+        _ operation: StorageOperation, _ directories: FileDirectories, _ removals: inout Removals
     ) throws(StorageError) {
         switch operation {
         case .purge(let partition, let key):
             if let place = shards[Int(partition.rawValue)].state.withLock({ $0.index.remove(key) }) {
-                removals.add(folders[place], FileName.name(of: key), .purge(partition, key, place))
+                removals.add(directories[place], FileName.name(of: key), .purge(partition, key, place))
             }
         case .metadata(let scope, let name, nil):
-            removals.add(folders.metadata, FileFolders.name(scope, name), .metadata)
+            removals.add(directories.metadata, FileDirectories.name(scope, name), .metadata)
         default: break
         }
     }
@@ -47,10 +47,10 @@ extension FileBackend {
     /// - Throws: `.poisoned` if a predecessor remains, because only reopening the backend chooses between the two
     ///   files, so the run can't complete until then. Otherwise the system's error. The remaining files are then added
     ///   back to the index, as if the batch had ended there.
-    func remove(_ removals: Removals, _ folders: FileFolders) throws(StorageError) {
+    func remove(_ removals: Removals, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in removals.files.enumerated() {
             do throws(StorageError) {
-                try file.folder.remove(file.name)
+                try file.directory.remove(file.name)
             } catch {
                 for (_, _, origin) in removals.files[index...] {
                     switch origin {
@@ -60,30 +60,32 @@ extension FileBackend {
                     case .metadata: break
                     }
                 }
-                try folders.synced(removals.folders)
+                try directories.synced(removals.directories)
                 throw error
             }
         }
-        try folders.synced(removals.folders)
+        try directories.synced(removals.directories)
     }
 
-    func wipe(_ partition: PartitionID, _ folders: FileFolders, _ writing: inout FileWriting) throws(StorageError) {
+    func wipe(_ partition: PartitionID, _ directories: FileDirectories, _ writing: inout FileWriterState)
+        throws(StorageError)
+    {
         let temporary = writing.newName()
-        let code = try folders.temporary.newFile(temporary).sync()
-        guard code == 0 else { throw .poisoning(code, path: folders.temporary.path) }
-        try folders.temporary.move(temporary, to: folders.metadata, as: FileFolders.wipeMark(partition))
-        try folders.synced([folders.metadata])
-        try movingNames { () throws(StorageError) in try wipe(partition, folders) }
+        let code = try directories.temporary.newFile(temporary).sync()
+        guard code == 0 else { throw .poisoning(code, path: directories.temporary.path) }
+        try directories.temporary.move(temporary, to: directories.metadata, as: FileDirectories.wipeMark(partition))
+        try directories.synced([directories.metadata])
+        try whileRenaming { () throws(StorageError) in try wipe(partition, directories) }
     }
 
-    private func wipe(_ partition: PartitionID, _ folders: FileFolders) throws(StorageError) {
+    private func wipe(_ partition: PartitionID, _ directories: FileDirectories) throws(StorageError) {
         let keys = shards[Int(partition.rawValue)].state.withLock { shard in
             let keys = shard.index.page(after: nil, prefix: [], limit: .max).keys
             shard.index = KeyIndex()
             return keys
         }
         do throws(StorageError) {
-            try folders.finishWipe(partition, keys)
+            try directories.finishWipe(partition, keys)
         } catch {
             // The marker remains, and reopening the backend would also wipe later writes, so no more writes are
             // accepted.

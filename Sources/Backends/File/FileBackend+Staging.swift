@@ -4,17 +4,17 @@ import Synchronization
 extension FileBackend {
     /// For this many files or more, syncing the whole file system is cheaper: on ext4 it takes a quarter of the CPU
     /// time per file and a third of the elapsed time.
-    private static let wholeSyncCount = 32
+    private static let syncfsThreshold = 32
 
     /// Writes and syncs a temporary file for every operation that stores something. Nothing is visible yet.
     func stage(
-        _ run: ArraySlice<StorageOperation>, _ folders: FileFolders, _ writing: inout FileWriting
+        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writing: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {
         var staged: [(operation: StorageOperation, temporary: String)] = []
-        let syncsAll = run.count { $0.storesFile } >= FileBackend.wholeSyncCount
+        let syncsAll = run.count { $0.storesFile } >= FileBackend.syncfsThreshold
         if writing.spares.count > 0 { announceReuse() }
         do throws(StorageError) {
-            // These files stay open until they are synced individually. There are fewer than `wholeSyncCount`.
+            // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
             var open: [StagedFile] = []
             for operation in run where operation.storesFile {
                 let spare = writing.spares.take()
@@ -23,9 +23,9 @@ extension FileBackend {
                 let file: OpenFile
                 var before = 0
                 if spare == nil {
-                    file = try folders.temporary.newFile(name)
+                    file = try directories.temporary.newFile(name)
                 } else {
-                    file = try folders.temporary.usedFile(name, length: &before)
+                    file = try directories.temporary.openForReuse(name, length: &before)
                 }
                 let length = try write(operation, to: file)
                 if before > length { try file.end(at: length) }
@@ -33,10 +33,10 @@ extension FileBackend {
                 file.startWriting()
                 open.append(StagedFile(file))
             }
-            for file in open { try poisoning(file.file.sync(), folders) }
-            if syncsAll { try sync(staged, folders) }
+            for file in open { try poisoning(file.file.sync(), directories) }
+            if syncsAll { try sync(staged, directories) }
         } catch {
-            for (_, temporary) in staged { discard(temporary, folders) }
+            for (_, temporary) in staged { discard(temporary, directories) }
             throw error
         }
         return staged[...]
@@ -59,43 +59,43 @@ extension FileBackend {
             }
             return record.value?.count ?? 0
         case .metadata(let scope, let name, let value?):
-            let content = FileFolders.metadataContent(FileFolders.name(scope, name), value)
+            let content = FileDirectories.metadataContent(FileDirectories.name(scope, name), value)
             try file.write(content)
             return content.count
         default: return 0
         }
     }
 
-    private func poisoning(_ code: Int32, _ folders: FileFolders) throws(StorageError) {
-        guard code == 0 else { throw .poisoning(code, path: folders.temporary.path) }
+    private func poisoning(_ code: Int32, _ directories: FileDirectories) throws(StorageError) {
+        guard code == 0 else { throw .poisoning(code, path: directories.temporary.path) }
     }
 
     private func sync(
-        _ staged: [(operation: StorageOperation, temporary: String)], _ folders: FileFolders
+        _ staged: [(operation: StorageOperation, temporary: String)], _ directories: FileDirectories
     ) throws(StorageError) {
-        guard let code = folders.temporary.syncFileSystem() else {
-            for (_, name) in staged { try sync(name, folders) }
+        guard let code = directories.temporary.syncFileSystem() else {
+            for (_, name) in staged { try sync(name, directories) }
             return
         }
-        try poisoning(code, folders)
+        try poisoning(code, directories)
     }
 
-    private func sync(_ temporary: String, _ folders: FileFolders) throws(StorageError) {
-        guard let file = try folders.temporary.file(temporary) else {
+    private func sync(_ temporary: String, _ directories: FileDirectories) throws(StorageError) {
+        guard let file = try directories.temporary.file(temporary) else {
             throw StorageError(
                 .io, "a temporary file disappeared; make sure that no other process writes to the data directory",
-                path: folders.temporary.path)
+                path: directories.temporary.path)
         }
-        try poisoning(file.sync(), folders)
+        try poisoning(file.sync(), directories)
     }
 
     /// Removes a temporary file after a failure. Errors are ignored, because opening the backend also removes it.
-    func discard(_ temporary: String, _ folders: FileFolders) {
-        do throws(StorageError) { try folders.temporary.remove(temporary) } catch {}
+    func discard(_ temporary: String, _ directories: FileDirectories) {
+        do throws(StorageError) { try directories.temporary.remove(temporary) } catch {}
     }
 
-    func removeSpares(_ writing: inout FileWriting, _ folders: FileFolders) {
-        for name in writing.spares.removeAll() { discard(name, folders) }
+    func removeSpares(_ writing: inout FileWriterState, _ directories: FileDirectories) {
+        for name in writing.spares.removeAll() { discard(name, directories) }
         spareCount.store(0, ordering: .relaxed)
     }
 }

@@ -25,7 +25,7 @@ public final class FileBackend: StorageBackend {
     /// XFS). Otherwise any part of the batch may remain.
     public let capabilities = BackendCapabilities(
         atomicBatches: false, durable: true, orderedScan: true,
-        maximumValueLength: FileFolders.longestValue)
+        maximumValueLength: FileDirectories.longestValue)
 
     /// A page of a scan ends after this many bytes of values.
     private static let pageBytes = 16 << 20
@@ -38,7 +38,7 @@ public final class FileBackend: StorageBackend {
     /// Odd while a batch is renaming files and the index does not match their locations.
     let changes = Atomic<UInt64>(0)
     /// Held while a batch is applied: batches never overlap.
-    let writing = Mutex(FileWriting())
+    let writing = Mutex(FileWriterState())
     /// How many times a batch has started to overwrite former record files.
     let reuses = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
@@ -56,7 +56,7 @@ public final class FileBackend: StorageBackend {
         path = context.path
         let loader = try FileLoader(path, partitions: partitions)
         ignored = loader.ignored
-        shards = loader.indexes.map { FileShard(folders: FileFolders(sharing: loader.folders), index: $0) }
+        shards = loader.indexes.map { FileShard(directories: FileDirectories(sharing: loader.directories), index: $0) }
     }
 
     // MARK: Scanning
@@ -91,33 +91,34 @@ public final class FileBackend: StorageBackend {
 
     private func record(_ partition: PartitionID, _ key: Key, withValue: Bool) throws(StorageError) -> Record? {
         if withValue { return try read(partition, key) }
-        return try find(partition, key) { folders, place throws(StorageError) in
-            try folders.header(place, key)?.record(value: [])
+        return try find(partition, key) { directories, place throws(StorageError) in
+            try directories.header(place, key)?.record(value: [])
         }
     }
 
     /// See `StorageBackend.metadata`. Opens one file.
     public func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         try MetadataScope.validate(name: name)
-        let folders = try openFolders()
-        return try reading { () throws(StorageError) in try folders.metadataValue(FileFolders.name(scope, name)) }
+        let directories = try openDirectories()
+        return try reading { () throws(StorageError) in try directories.metadataValue(FileDirectories.name(scope, name))
+        }
     }
 
     /// See `StorageBackend.statistics`. The key count is exact, and the disk usage is estimated from a sample of files.
     public func statistics() throws(StorageError) -> BackendStatistics {
-        let folders = try openFolders()
-        try folders.requirePresent()
+        let directories = try openDirectories()
+        try directories.requirePresent()
         var (count, bytes) = (0, 0.0)
         // A small sample would miss a few large values among many small ones.
         let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
             let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
-            let sampled = sample.reduce(0) { $0 + folders[$1.place].size(of: FileName.name(of: $1.key)) }
+            let sampled = sample.reduce(0) { $0 + directories[$1.place].size(of: FileName.name(of: $1.key)) }
             count += keys
             bytes += Double(sampled) / Double(max(1, sample.count)) * Double(keys)
         }
         return BackendStatistics(
-            keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try folders.values.free(),
+            keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try directories.values.free(),
             details: [
                 ("ignored_files", UInt64(ignored)),
                 ("spare_files", UInt64(max(0, spareCount.load(ordering: .relaxed)))),
@@ -126,23 +127,23 @@ public final class FileBackend: StorageBackend {
 
     /// Runs `body` while the partition's index can't change.
     func withShard<Result: Sendable>(
-        _ partition: PartitionID, _ body: (inout FileShard.State, FileFolders) -> Result
+        _ partition: PartitionID, _ body: (inout FileShard.State, FileDirectories) -> Result
     ) throws(StorageError) -> Result {
         try shards[Int(partition.rawValue)].state.withLock { shard throws(StorageError) in
-            body(&shard, try usable(shard.folders))
+            body(&shard, try usable(shard.directories))
         }
     }
 
-    func openFolders() throws(StorageError) -> FileFolders {
-        try shards[0].state.withLock { shard throws(StorageError) in try usable(shard.folders) }
+    func openDirectories() throws(StorageError) -> FileDirectories {
+        try shards[0].state.withLock { shard throws(StorageError) in try usable(shard.directories) }
     }
 
-    private func usable(_ folders: FileFolders?) throws(StorageError) -> FileFolders {
-        guard let folders else { throw StorageError(.closed, "the file backend is closed", path: path) }
+    private func usable(_ directories: FileDirectories?) throws(StorageError) -> FileDirectories {
+        guard let directories else { throw StorageError(.closed, "the file backend is closed", path: path) }
         guard !isPoisoned.load(ordering: .relaxed) else {
             throw StorageError(.poisoned, "an earlier fsync failed; restart the node to reopen the backend", path: path)
         }
-        return folders
+        return directories
     }
 
     // MARK: Closing
@@ -151,7 +152,7 @@ public final class FileBackend: StorageBackend {
     public func close() throws(StorageError) {
         for shard in shards {
             shard.state.withLock { shard in
-                shard.folders = nil
+                shard.directories = nil
                 shard.index = KeyIndex()
             }
         }
@@ -159,23 +160,25 @@ public final class FileBackend: StorageBackend {
 
     /// Closes the backend, and removes the files of all keys and the hidden directories. Other files remain.
     public func destroy() throws(StorageError) {
-        let folders = try openFolders()
+        let directories = try openDirectories()
         let indexes = shards.map { shard in shard.state.withLock { $0.index } }
         try close()
         for index in indexes {
             for key in index.page(after: nil, prefix: [], limit: .max).keys {
                 // A user's file is indexed like a key, but has no header.
                 let name = FileName.name(of: key)
-                let header = try folders.values.file(name)?
+                let header = try directories.values.file(name)?
                     .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)
-                if header != nil { try folders.values.remove(name) }
+                if header != nil { try directories.values.remove(name) }
             }
         }
-        for (folder, name) in zip([folders.tombstones, folders.metadata, folders.temporary], FileFolders.hidden) {
+        for (directory, name) in zip(
+            [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hidden)
+        {
             var names: [String] = []
-            _ = try folder.forEachFile { names.append($0) }
-            for name in names { try folder.remove(name) }
-            try folders.values.removeFolder(name)
+            _ = try directory.forEachFile { names.append($0) }
+            for name in names { try directory.remove(name) }
+            try directories.values.removeDirectory(name)
         }
     }
 }

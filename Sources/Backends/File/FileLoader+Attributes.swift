@@ -10,21 +10,21 @@ extension FileLoader {
     private static let sampleSize = 64
     /// If the marker is present and fewer files than this lack a header, they are assumed to have been edited
     /// individually. Other replicas have their records.
-    private static let fewest = 3
+    private static let minimumMissingHeaders = 3
 
     /// Rejects a directory in which most files have lost their header. Opens up to 64 files.
     /// - Throws: `.damaged`, with a message that lists the commands that copy attributes.
     func requireAttributes() throws(StorageError) {
-        guard !folders.isNew else { return try leaveMark() }
-        var (missing, whole) = (nameless, 0)
+        guard !directories.isNew else { return try writeMarkerAttribute() }
+        var (missing, whole) = (filesWithoutKey, 0)
         for (key, place) in sample() {
-            guard let file = try folders[place].file(FileName.name(of: key)) else { continue }
+            guard let file = try directories[place].file(FileName.name(of: key)) else { continue }
             // Any attribute, valid or not, shows that attributes were copied.
             let isThere = try file.attribute(OpenFile.headerAttribute, limit: RecordHeader.length) != nil
             if isThere { whole += 1 } else { missing += 1 }
         }
-        let least = try isMarked() ? FileLoader.fewest : 1
-        guard missing >= least, missing > whole else { return try leaveMark() }
+        let least = try isMarked() ? FileLoader.minimumMissingHeaders : 1
+        guard missing >= least, missing > whole else { return try writeMarkerAttribute() }
         throw StorageError(
             .damaged,
             """
@@ -32,17 +32,17 @@ extension FileLoader {
             copied without them. Copy the original again with `cp -a`, `rsync -aX` or `tar --xattrs` (also \
             needed when extracting), or \(StorageError.rebuildAdvice)
             """,
-            path: folders.values.path)
+            path: directories.values.path)
     }
 
     private func isMarked() throws(StorageError) -> Bool {
-        try folders.tombstones.file(".")?.attribute(FileLoader.mark, limit: 1) != nil
+        try directories.tombstones.file(".")?.attribute(FileLoader.mark, limit: 1) != nil
     }
 
     /// Whether a node has stored something here, which it does before any key is written.
     func isInUse() throws(StorageError) -> Bool {
         var count = 0
-        _ = try folders.metadata.forEachFile { _ in count += 1 }
+        _ = try directories.metadata.forEachFile { _ in count += 1 }
         if count > 0 { return true }
         return try isMarked()
     }
@@ -55,10 +55,10 @@ extension FileLoader {
         return stride(from: 0, to: all.count, by: step).map { all[$0] }
     }
 
-    private func leaveMark() throws(StorageError) {
-        guard try !isMarked(), let folder = try folders.tombstones.file(".") else { return }
+    private func writeMarkerAttribute() throws(StorageError) {
+        guard try !isMarked(), let directory = try directories.tombstones.file(".") else { return }
         do {
-            try folder.setAttribute(FileLoader.mark, [1])
+            try directory.setAttribute(FileLoader.mark, [1])
         } catch  where error.code == .full {
             // The marker is created the next time that the backend is opened.
         }

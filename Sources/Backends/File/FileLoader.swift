@@ -2,18 +2,18 @@ import KVProtocols
 
 /// Recovers a data directory to a clean state and indexes its keys.
 struct FileLoader {
-    let folders: FileFolders
+    let directories: FileDirectories
     let partitions: Int
     private(set) var indexes: [KeyIndex]
     /// The number of directory entries that are not records: other files, links and subdirectories.
     private(set) var ignored = 0
     /// The number of files with a hashed name that lack the attribute with their key.
-    private(set) var nameless = 0
+    private(set) var filesWithoutKey = 0
 
     /// Opens the directory. O(number of keys), without opening their files.
     /// - Throws: `.unsupported`, `.readOnly`, `.full`, `.io`.
     init(_ path: String, partitions: Int) throws(StorageError) {
-        folders = try FileFolders(path)
+        directories = try FileDirectories(path)
         self.partitions = partitions
         indexes = [KeyIndex](repeating: KeyIndex(), count: partitions)
         try sweep()
@@ -28,32 +28,32 @@ struct FileLoader {
     }
 
     private func sync() throws(StorageError) {
-        for folder in [folders.values, folders.tombstones, folders.metadata] {
-            let code = folder.sync()
-            guard code == 0 else { throw .system(code, "cannot sync the directory", path: folder.path) }
+        for directory in [directories.values, directories.tombstones, directories.metadata] {
+            let code = directory.sync()
+            guard code == 0 else { throw .system(code, "cannot sync the directory", path: directory.path) }
         }
     }
 
     private func sweep() throws(StorageError) {
         var names: [String] = []
-        _ = try folders.temporary.forEachFile { names.append($0) }
-        for name in names { try folders.temporary.remove(name) }
+        _ = try directories.temporary.forEachFile { names.append($0) }
+        for name in names { try directories.temporary.remove(name) }
     }
 
     /// Tests whether the file system has the features that the backend needs.
     private func probe() throws(StorageError) {
         let name = "probe-\u{E9}"
         do throws(StorageError) {
-            let file = try folders.temporary.newFile(name)
+            let file = try directories.temporary.newFile(name)
             try file.setAttribute(OpenFile.headerAttribute, [UInt8](repeating: 0, count: RecordHeader.length))
         } catch {
-            do throws(StorageError) { try folders.temporary.remove(name) } catch {}
+            do throws(StorageError) { try directories.temporary.remove(name) } catch {}
             // A directory that is in use has already passed this test, and must remain readable on a full disk.
             if error.code == .full, try isInUse() { return }
             throw error
         }
-        let isExact = !folders.temporary.exists("PROBE-\u{E9}") && !folders.temporary.exists("probe-e\u{301}")
-        try folders.temporary.remove(name)
+        let isExact = !directories.temporary.exists("PROBE-\u{E9}") && !directories.temporary.exists("probe-e\u{301}")
+        try directories.temporary.remove(name)
         guard isExact else {
             throw StorageError(
                 .unsupported,
@@ -61,7 +61,7 @@ struct FileLoader {
                 this file system ignores case or accents in file names, so keys would overwrite each other; use \
                 a case-sensitive file system, or the sqlite or lmdb backend
                 """,
-                path: folders.values.path)
+                path: directories.values.path)
         }
     }
 
@@ -79,20 +79,20 @@ struct FileLoader {
     private mutating func list(
         _ place: KeyIndex.Place, _ note: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {
-        var strangers = 0
-        strangers += try folders[place].forEachFile { name throws(StorageError) in
+        var ignoredEntries = 0
+        ignoredEntries += try directories[place].forEachFile { name throws(StorageError) in
             if name.utf8.first == UInt8(ascii: ".") { return }
-            guard let key = try key(of: name, place) else { return strangers += 1 }
+            guard let key = try key(of: name, place) else { return ignoredEntries += 1 }
             try note(&indexes[Int(key.partition(of: partitions).rawValue)], key)
         }
-        ignored += strangers
+        ignored += ignoredEntries
     }
 
     private mutating func key(of name: String, _ place: KeyIndex.Place) throws(StorageError) -> Key? {
         guard FileName.isHashed(name) else { return FileName.key(of: name) }
-        guard let file = try folders[place].file(name) else { return nil }
+        guard let file = try directories[place].file(name) else { return nil }
         guard let bytes = try file.attribute(OpenFile.keyAttribute, limit: Key.maximumLength) else {
-            nameless += 1
+            filesWithoutKey += 1
             return nil
         }
         let key = Key(unchecked: bytes)
@@ -106,13 +106,13 @@ struct FileLoader {
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)
         let place: KeyIndex.Place = (value ?? .zero) > (tombstone ?? .zero) ? .value : .tombstone
-        try folders[place == .value ? .tombstone : .value].remove(FileName.name(of: key))
+        try directories[place == .value ? .tombstone : .value].remove(FileName.name(of: key))
         return place
     }
 
     private func version(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> Version? {
         do throws(StorageError) {
-            return try folders.header(place, key)?.version
+            return try directories.header(place, key)?.version
         } catch  where error.code == .damaged {
             return nil
         }
@@ -120,21 +120,21 @@ struct FileLoader {
 
     private mutating func finishWipes() throws(StorageError) {
         var marked: [PartitionID] = []
-        _ = try folders.metadata.forEachFile { name in
-            guard name.hasPrefix(FileFolders.wipeMarkPrefix),
-                let number = UInt16(name.dropFirst(FileFolders.wipeMarkPrefix.count)), Int(number) < partitions
+        _ = try directories.metadata.forEachFile { name in
+            guard name.hasPrefix(FileDirectories.wipeMarkPrefix),
+                let number = UInt16(name.dropFirst(FileDirectories.wipeMarkPrefix.count)), Int(number) < partitions
             else { return }
             marked.append(PartitionID(number))
         }
         for partition in marked {
             let keys = indexes[Int(partition.rawValue)].page(after: nil, prefix: [], limit: .max).keys
             indexes[Int(partition.rawValue)] = KeyIndex()
-            try folders.finishWipe(partition, keys)
+            try directories.finishWipe(partition, keys)
         }
     }
 }
 
-extension FileFolders {
+extension FileDirectories {
     /// Removes the files of `keys` and the partition's metadata, and then the wipe marker. Each step is durable before
     /// the next one starts.
     func finishWipe(_ partition: PartitionID, _ keys: [Key]) throws(StorageError) {
@@ -144,18 +144,18 @@ extension FileFolders {
             try tombstones.remove(name)
         }
         var names: [String] = []
-        _ = try metadata.forEachFile { if $0.hasPrefix(FileFolders.metadataPrefix(partition)) { names.append($0) } }
+        _ = try metadata.forEachFile { if $0.hasPrefix(FileDirectories.metadataPrefix(partition)) { names.append($0) } }
         for name in names { try metadata.remove(name) }
         try synced([values, tombstones, metadata])
-        try metadata.remove(FileFolders.wipeMark(partition))
+        try metadata.remove(FileDirectories.wipeMark(partition))
         try synced([metadata])
     }
 
     /// - Throws: `.poisoned` if a directory can't be synced.
-    func synced(_ folders: [Folder]) throws(StorageError) {
-        for folder in folders {
-            let code = folder.sync()
-            guard code == 0 else { throw .poisoning(code, path: folder.path) }
+    func synced(_ directories: [OpenDirectory]) throws(StorageError) {
+        for directory in directories {
+            let code = directory.sync()
+            guard code == 0 else { throw .poisoning(code, path: directory.path) }
         }
     }
 }

@@ -5,11 +5,11 @@ import Synchronization
 final class FileShard: Sendable {
     struct State {
         /// `nil` once closed. Every shard refers to the same directories, so that a reader needs only one lock.
-        var folders: FileFolders?
+        var directories: FileDirectories?
         var index: KeyIndex
     }
 
     let state: Mutex<State>
 
-    init(folders: FileFolders, index: KeyIndex) { state = Mutex(State(folders: folders, index: index)) }
+    init(directories: FileDirectories, index: KeyIndex) { state = Mutex(State(directories: directories, index: index)) }
 }

@@ -103,7 +103,7 @@ struct OpenFile: ~Copyable {
             if got >= 0 { filled = got } else { code = errno }
         }
         if code == 0 { return bytes }
-        if OpenFile.saysNone(code) { return nil }
+        if OpenFile.isMissingAttribute(code) { return nil }
         throw .system(code, "cannot read an extended attribute", path: path)
     }
 
@@ -114,13 +114,13 @@ struct OpenFile: ~Copyable {
         ) { buffer throws(StorageError) in
             let got = fgetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count)
             if got == buffer.count { return RecordHeader(UnsafeRawBufferPointer(buffer)) }
-            if got >= 0 || OpenFile.saysNone(errno) { return nil }
+            if got >= 0 || OpenFile.isMissingAttribute(errno) { return nil }
             throw .system(errno, "cannot read an extended attribute", path: path)
         }
     }
 
     /// Whether the error from reading an attribute means that it is missing, or too long to be the backend's.
-    private static func saysNone(_ code: Int32) -> Bool {
+    private static func isMissingAttribute(_ code: Int32) -> Bool {
         code == ENODATA || code == ERANGE
     }
 

@@ -35,7 +35,7 @@ struct SpareFiles {
 }
 
 /// The state that one batch passes to the next; batches never overlap.
-struct FileWriting {
+struct FileWriterState {
     /// The number of the temporary file that was created last.
     private var number: UInt64 = 0
     var spares = SpareFiles()

@@ -71,11 +71,11 @@ public final class LMDBBackend: StorageBackend {
             try environment.value(of: wanted, needing: bytes, body)
         }
         guard let found else { return nil }
-        guard let result = found else { throw damaged(partition) }
+        guard let result = found else { throw corruption(partition) }
         return result
     }
 
-    private func damaged(_ partition: PartitionID) -> StorageError {
+    private func corruption(_ partition: PartitionID) -> StorageError {
         StorageError(
             .damaged, "a record of partition \(partition) fails verification; it must be repaired from another replica",
             path: environment.path)
@@ -158,13 +158,13 @@ public final class LMDBBackend: StorageBackend {
 
     /// Waits for running reads, then closes the environment.
     public func close() throws(StorageError) {
-        environment.shut()
+        environment.closeEnvironment()
     }
 
     /// Closes and removes `data.mdb` and `lock.mdb`.
     public func destroy() throws(StorageError) {
         try environment.read { _ throws(LMDBError) in }
-        environment.shut()
+        environment.closeEnvironment()
         for name in Self.fileNames.sorted() where unlink("\(environment.path)/\(name)") != 0 && errno != ENOENT {
             throw LMDBError(code: errno).storageError("cannot remove \(name)", path: environment.path)
         }

@@ -16,7 +16,7 @@ extension LMDBEnvironment {
             // A dangling link or an empty file is an error, not a reason to start from scratch, because an unfinished
             // database has a different name.
             guard stat("\(path)/data.mdb", &status) == 0 else { throw LMDBError(code: errno) }
-            guard status.st_size > 0 else { throw .cutOff }
+            guard status.st_size > 0 else { throw .truncated }
             return
         }
         guard errno == ENOENT else { throw LMDBError(code: errno) }

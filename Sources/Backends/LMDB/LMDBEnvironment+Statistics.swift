@@ -8,9 +8,9 @@ extension LMDBEnvironment {
     /// The database in which LMDB lists free pages.
     private static let freeList: MDB_dbi = 0
     /// The number of meta pages at the beginning of the file.
-    private static let rootPages = 2
+    private static let metaPageCount = 2
     /// A reader that pins more than this many bytes of the file is reported to the operator.
-    private static let worthMentioning = 256 << 20
+    private static let noticeThresholdBytes = 256 << 20
 
     /// LMDB and the file system maintain all statistics except the number of metadata entries, which is counted here.
     func statistics() throws(StorageError) -> BackendStatistics {
@@ -31,8 +31,8 @@ extension LMDBEnvironment {
         guard fstat(file, &status) == 0, fstatvfs(file, &disk) == 0 else { throw LMDBError(code: errno) }
         try LMDBEnvironment.requireFile(of: mdb_txn_env(transaction))
         let pages = try information.pageCount()
-        guard tree.isPlausible, list.isPlausible else { throw .torn }
-        let free = max(0, pages - LMDBEnvironment.rootPages - tree.pages - list.pages) * Int(tree.ms_psize)
+        guard tree.isPlausible, list.isPlausible else { throw .inconsistentPages }
+        let free = max(0, pages - LMDBEnvironment.metaPageCount - tree.pages - list.pages) * Int(tree.ms_psize)
         let held = try self.held(transaction, of: free)
         var statistics = BackendStatistics(
             keys: UInt64(max(0, tree.ms_entries - (try metadataCount(transaction)))),
@@ -50,11 +50,11 @@ extension LMDBEnvironment {
 
     /// The space that another program's reader keeps from being reused, with a notice if it is large enough to report.
     private func held(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (bytes: Int, notice: String) {
-        guard free >= LMDBEnvironment.worthMentioning,
+        guard free >= LMDBEnvironment.noticeThresholdBytes,
             let reader = LMDBForeignReader.oldest(in: mdb_txn_env(transaction))
         else { return (0, "") }
         let bytes = min(try bytesFreed(since: reader.commit, transaction), free)
-        guard bytes >= LMDBEnvironment.worthMentioning else { return (bytes, "") }
+        guard bytes >= LMDBEnvironment.noticeThresholdBytes else { return (bytes, "") }
         return (
             bytes,
             """
@@ -101,7 +101,7 @@ private let plausibleCounts = 0..<(1 << 44)
 extension MDB_envinfo {
     /// The number of pages in use or on the free list.
     func pageCount() throws(LMDBError) -> Int {
-        guard plausibleCounts.contains(me_last_pgno) else { throw .torn }
+        guard plausibleCounts.contains(me_last_pgno) else { throw .inconsistentPages }
         return me_last_pgno + 1
     }
 }

@@ -28,7 +28,7 @@ extension LMDBEnvironment {
     ) throws(StorageError) -> Bool {
         var begun: OpaquePointer?
         readers.endIdle()
-        forgetDeadReaders(of: environment)
+        clearDeadReaders(of: environment)
         do throws(LMDBError) {
             try LMDBError.check(mdb_txn_begin(environment, nil, 0, &begun))
             guard let begun else { throw LMDBError(code: MDB_BAD_TXN) }
@@ -49,7 +49,7 @@ extension LMDBEnvironment {
             if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
             // A transaction never overwrites pages in use, so it had no effect if it ran out of space before its meta
             // page was written. If writing the meta page had failed, LMDB would reject the next transaction.
-            if let full = lackOfSpace(error, environment), canBegin(environment) {
+            if let full = outOfSpaceError(error, environment), canBegin(environment) {
                 throw full.storageError("cannot commit the batch", path: path)
             }
             throw poison("the commit failed", error.code == LMDBError.partialWrite.code ? LMDBError(code: EIO) : error)
@@ -64,7 +64,7 @@ extension LMDBEnvironment {
 
     /// Clears the slots of dead readers, once a second. A process that is killed during a read leaves its slot behind,
     /// and no page in its snapshot would ever be reused. A failure is harmless, because the check is repeated.
-    private func forgetDeadReaders(of environment: OpaquePointer) {
+    private func clearDeadReaders(of environment: OpaquePointer) {
         let now = ContinuousClock.now
         guard now >= nextReaderCheck else { return }
         nextReaderCheck = now + .seconds(1)
@@ -84,25 +84,25 @@ extension LMDBEnvironment {
     }
 
     /// The out-of-space error that caused `error`; `nil` if it had another cause.
-    private func lackOfSpace(_ error: LMDBError, _ environment: OpaquePointer) -> LMDBError? {
+    private func outOfSpaceError(_ error: LMDBError, _ environment: OpaquePointer) -> LMDBError? {
         if error.isDiskFull { return error }
         // The space may be free again by now.
-        if error.code == LMDBError.partialWrite.code { return shortage(environment) ?? LMDBError(code: ENOSPC) }
-        return error.code == EIO ? shortage(environment) : nil
+        if error.code == LMDBError.partialWrite.code { return fileGrowthError(environment) ?? LMDBError(code: ENOSPC) }
+        return error.code == EIO ? fileGrowthError(environment) : nil
     }
 
     /// The error that keeps the file from growing by even a small amount, if there is one.
-    private func shortage(_ environment: OpaquePointer) -> LMDBError? {
+    private func fileGrowthError(_ environment: OpaquePointer) -> LMDBError? {
         var file: mdb_filehandle_t = -1
         var disk = statvfs()
         guard mdb_env_get_fd(environment, &file) == MDB_SUCCESS, fstatvfs(file, &disk) == 0 else { return nil }
         let free: UInt64 = FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
-        if free < LMDBEnvironment.hardlyAnySpace { return LMDBError(code: ENOSPC) }
+        if free < LMDBEnvironment.lowSpaceBytes { return LMDBError(code: ENOSPC) }
         // The file system's statistics reflect neither quotas nor file size limits. Anything that this test adds to the
         // file is overwritten later.
         var status = stat()
         guard fstat(file, &status) == 0 else { return nil }
-        let result = LMDBError(code: posix_fallocate(file, status.st_size, off_t(LMDBEnvironment.hardlyAnySpace)))
+        let result = LMDBError(code: posix_fallocate(file, status.st_size, off_t(LMDBEnvironment.lowSpaceBytes)))
         return result.isDiskFull ? result : nil
     }
 
@@ -184,15 +184,15 @@ extension LMDBEnvironment {
     }
 
     /// Waits for the readers and the writer, and closes the environment. Idempotent.
-    func shut() {
+    func closeEnvironment() {
         writer.withLock { _ in
             withoutReaders {
                 guard let handle else { return }
                 self.handle = nil
                 // LMDB can't end the interrupted transaction, so these files stay open until the process exits.
-                guard !isFrozen else { return folder.abandon(path) }
+                guard !isFrozen else { return directory.abandon(path) }
                 mdb_env_close(handle)
-                folder.release()
+                directory.release()
             }
         }
     }

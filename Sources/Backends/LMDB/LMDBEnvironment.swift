@@ -16,7 +16,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     static let largestMapStep = 64 << 30
 
     /// With fewer free bytes than this, a partial write is attributed to a full disk.
-    static let hardlyAnySpace: UInt64 = 1 << 20
+    static let lowSpaceBytes: UInt64 = 1 << 20
 
     let path: String
     private let guardKey = LMDBGuard.key
@@ -40,22 +40,22 @@ final class LMDBEnvironment: @unchecked Sendable {
     let endedCommits = Atomic<UInt64>(0)
     let writer = Mutex<Void>(())
     let readers = LMDBReaders()
-    let folder: LMDBFolder
+    let directory: LMDBDirectory
 
     /// Opens or creates the environment in `path`.
     /// - Throws: `.inUse` if this process already has it open, `.damaged` if the file is truncated.
     init(path: String, mapSize: Int) throws(StorageError) {
         self.path = path
-        folder = try LMDBFolder(claiming: path)
+        directory = try LMDBDirectory(claiming: path)
         do throws(LMDBError) {
             (handle, database) = try LMDBEnvironment.open(path, mapSize: mapSize)
         } catch {
-            folder.release()
+            directory.release()
             throw error.storageError("cannot open the LMDB environment", path: path)
         }
     }
 
-    deinit { shut() }
+    deinit { closeEnvironment() }
 
     private static func open(
         _ path: String, mapSize: Int
@@ -73,7 +73,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             // Default sync mode: no MDB_NOSYNC, MDB_NOMETASYNC or MDB_WRITEMAP. MDB_NOTLS ties a read transaction to
             // its object instead of to a thread, so that a pool can hold it.
             try LMDBGuard.open(handle, path: path, flags: MDB_NOTLS)
-            try LMDBFolder.sync(path)
+            try LMDBDirectory.sync(path)
             // A process that is killed during a commit may leave a meta page that is visible but not yet durable.
             try LMDBError.check(mdb_env_sync(handle, 1))
             try LMDBPageCheck.run(handle)

@@ -9,10 +9,10 @@ struct LMDBError: Error {
     var code: Int32
 
     /// The file is shorter than its meta page specifies. Reading a missing page would crash the process (SIGBUS).
-    static let cutOff = LMDBError(code: .min)
+    static let truncated = LMDBError(code: .min)
 
     /// See `LMDBPageCheck`.
-    static let torn = LMDBError(code: .min + 1)
+    static let inconsistentPages = LMDBError(code: .min + 1)
 
     static let deleted = LMDBError(code: .min + 2)
     static let staleTable = LMDBError(code: .min + 3)
@@ -64,14 +64,14 @@ struct LMDBError: Error {
                 path: path)
         case ENODEV, LMDBError.noSharedMaps.code:
             return .noSharedMaps(cause: code == ENODEV ? text : "EINVAL", path: path)
-        case LMDBError.cutOff.code:
+        case LMDBError.truncated.code:
             return StorageError(
                 .damaged,
                 """
                 data.mdb is truncated: it is shorter than its metadata specifies; restore the data directory, or \
                 \(StorageError.rebuildAdvice)
                 """, path: path)
-        case LMDBError.torn.code:
+        case LMDBError.inconsistentPages.code:
             return StorageError(
                 .damaged,
                 """

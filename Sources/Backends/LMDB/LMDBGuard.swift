@@ -18,7 +18,9 @@ enum LMDBGuard {
         let code = kv_guarded_open(key, environment, path, UInt32(flags))
         // A file that is long enough for both meta pages is a database with a corrupt header, not a foreign file.
         var status = stat()
-        if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 { throw .torn }
+        if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 {
+            throw .inconsistentPages
+        }
         try LMDBError.checkOpening(code)
         try closeOnExec(environment)
         // LMDB downgrades its lock at the end of the call, so a table that was detached during it is not protected.

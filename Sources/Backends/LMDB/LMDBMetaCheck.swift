@@ -34,7 +34,7 @@ enum LMDBMetaCheck {
     }
 
     /// A file that is unreadable, too short or of another kind is left for LMDB to report.
-    /// - Throws: `.torn` or `.cutOff` for values that LMDB cannot have written.
+    /// - Throws: `.inconsistentPages` or `.truncated` for values that LMDB cannot have written.
     static func run(_ path: String) throws(LMDBError) {
         let file = open("\(path)/data.mdb", O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw LMDBError(code: errno) }
@@ -46,13 +46,13 @@ enum LMDBMetaCheck {
         else { return }
         guard first.isOfThisLibrary, second.isOfThisLibrary, first.pageLength == second.pageLength,
             512...65_536 ~= first.pageLength
-        else { throw .torn }
+        else { throw .inconsistentPages }
         // Commits alternate between the two pages. Before the first commit, both have the commit number 0, and they are
         // the only pages in use.
         let (older, newer) = first.commit < second.commit ? (first, second) : (second, first)
         guard first.commit % 2 == 0, second.commit % 2 == 1 || newer.commit == 0 && second.lastPage == 1,
             newer.commit - older.commit <= largestCommitGap
-        else { throw .torn }
+        else { throw .inconsistentPages }
         try requireLength(of: newer, fileLength: UInt64(status.st_size))
     }
 
@@ -60,7 +60,7 @@ enum LMDBMetaCheck {
     private static func requireLength(of meta: Meta, fileLength: UInt64) throws(LMDBError) {
         let stored = fileLength / UInt64(meta.pageLength)
         let listPages = min(meta.free.leafPages, stored) + min(meta.free.overflowPages, stored)
-        guard meta.lastPage < stored + listPages * UInt64(meta.pageLength / 8) else { throw .cutOff }
+        guard meta.lastPage < stored + listPages * UInt64(meta.pageLength / 8) else { throw .truncated }
     }
 }
 #endif

@@ -29,7 +29,7 @@ struct LMDBPage {
     var count: Int { (end - LMDBPage.headerLength) / 2 }
 
     /// Whether the header is well formed: the offsets end before the nodes begin.
-    var isOrderly: Bool {
+    var hasValidHeader: Bool {
         end >= LMDBPage.headerLength && end % 2 == 0 && end <= beginning && beginning <= bytes.count
     }
 
@@ -49,7 +49,7 @@ struct LMDBPage {
         let isTree: Bool
     }
 
-    /// - Parameter index: less than `count`. The page must satisfy `isOrderly`.
+    /// - Parameter index: less than `count`. The page must satisfy `hasValidHeader`.
     /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {
         let start = Int(load(LMDBPage.headerLength + 2 * index) as UInt16)

@@ -12,10 +12,10 @@ import Glibc
 final class LMDBPageCheck {
     /// If a tree has more leaves than this (1 GiB), only its branch pages are read, which are about 1% of all pages.
     /// Startup must not have to read all of a large file.
-    private static let mostLeaves: UInt64 = 1 << 18
+    private static let maximumCheckedLeaves: UInt64 = 1 << 18
     /// The number of meta pages at the beginning of the file.
-    private static let rootPages: UInt64 = 2
-    private static let deepest = 32
+    private static let metaPageCount: UInt64 = 2
+    private static let maximumTreeDepth = 32
     private static let wordLength = 8
 
     private enum Order {
@@ -32,7 +32,7 @@ final class LMDBPageCheck {
     /// valid file may lack free pages at its end.
     private let storedPages: UInt64
     /// A bitmap of the visited pages.
-    private var met: [UInt64]
+    private var visited: [UInt64]
     /// A page for each level of a tree, and one for overflow pages.
     private let buffer: UnsafeMutableRawBufferPointer
 
@@ -50,8 +50,8 @@ final class LMDBPageCheck {
     private var trees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
-    /// - Throws: `.torn` if the pages are inconsistent. An unreadable block ends the check without a result, and the
-    ///   error is reported when the block's content is needed.
+    /// - Throws: `.inconsistentPages` if the pages are inconsistent. An unreadable block ends the check without a
+    ///   result, and the error is reported when the block's content is needed.
     static func run(_ environment: OpaquePointer) throws(LMDBError) {
         var information = MDB_envinfo()
         var statistics = MDB_stat()
@@ -63,11 +63,11 @@ final class LMDBPageCheck {
         guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
         let (pageLength, pages) = (Int(statistics.ms_psize), try information.pageCount())
         guard 512...65_536 ~= pageLength, pageLength.nonzeroBitCount == 1, information.me_last_txnid >= 0 else {
-            throw .torn
+            throw .inconsistentPages
         }
         let stored = min(pages, Int(status.st_size) / pageLength)
-        // Each missing page needs an entry in the free list. This also bounds the memory for `met`.
-        guard pages - stored <= Int(status.st_size) / wordLength else { throw .cutOff }
+        // Each missing page needs an entry in the free list. This also bounds the memory for `visited`.
+        guard pages - stored <= Int(status.st_size) / wordLength else { throw .truncated }
         let check = LMDBPageCheck(file, pageLength: pageLength, pages: UInt64(pages), stored: UInt64(stored))
         do throws(LMDBError) {
             try check.run(commit: UInt64(information.me_last_txnid))
@@ -79,16 +79,16 @@ final class LMDBPageCheck {
         self.pageLength = pageLength
         self.pages = pages
         storedPages = stored
-        met = [UInt64](repeating: 0, count: Int(pages / 64) + 1)
-        buffer = .allocate(byteCount: pageLength * (LMDBPageCheck.deepest + 1), alignment: 8)
+        visited = [UInt64](repeating: 0, count: Int(pages / 64) + 1)
+        buffer = .allocate(byteCount: pageLength * (LMDBPageCheck.maximumTreeDepth + 1), alignment: 8)
     }
 
     deinit { buffer.deallocate() }
 
     private func run(commit: UInt64) throws(LMDBError) {
-        for page in 0..<LMDBPageCheck.rootPages { try meet(page) }
+        for page in 0..<LMDBPageCheck.metaPageCount { try markVisited(page) }
         // Commits alternate between the two meta pages.
-        let root = try read(commit % LMDBPageCheck.rootPages, level: 0).bytes
+        let root = try read(commit % LMDBPageCheck.metaPageCount, level: 0).bytes
         // After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map.
         let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
         let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
@@ -101,17 +101,17 @@ final class LMDBPageCheck {
         try check(main, .bytes)
         try check(free, .numbers)
         while let tree = trees.popLast() { try check(tree, .bytes) }
-        guard (storedPages..<pages).allSatisfy(isMet) else { throw .cutOff }
+        guard (storedPages..<pages).allSatisfy(isVisited) else { throw .truncated }
     }
 
     // MARK: Trees
 
     private func check(_ tree: LMDBTree, _ order: Order) throws(LMDBError) {
         guard !tree.isEmpty else { return try require(tree.entries == 0 && tree.leafPages == 0) }
-        try require(1...LMDBPageCheck.deepest ~= tree.depth && (order == .numbers || tree.flags == 0))
+        try require(1...LMDBPageCheck.maximumTreeDepth ~= tree.depth && (order == .numbers || tree.flags == 0))
         self.order = order
-        readsLeaves = tree.leafPages <= LMDBPageCheck.mostLeaves || order == .numbers
-        readsOverflow = min(tree.entries, tree.overflowPages) <= LMDBPageCheck.mostLeaves
+        readsLeaves = tree.leafPages <= LMDBPageCheck.maximumCheckedLeaves || order == .numbers
+        readsOverflow = min(tree.entries, tree.overflowPages) <= LMDBPageCheck.maximumCheckedLeaves
         (last, branchPages, leafPages, overflowPages, entries) = (nil, 0, 0, 0, 0)
         try descend(to: tree.root, level: 0, of: tree.depth)
         try require(branchPages == tree.branchPages && leafPages == tree.leafPages)
@@ -121,15 +121,15 @@ final class LMDBPageCheck {
     }
 
     private func descend(to number: UInt64, level: Int, of depth: Int) throws(LMDBError) {
-        try meet(number)
+        try markVisited(number)
         let isBranch = level < depth - 1
         if isBranch { branchPages += 1 } else { leafPages += 1 }
         guard isBranch || readsLeaves else { return }
         let page = try read(number, level: level)
-        try require(page.number == number && page.kind == (isBranch ? .branch : .leaf) && page.isOrderly)
+        try require(page.number == number && page.kind == (isBranch ? .branch : .leaf) && page.hasValidHeader)
         try require(page.count > 0)
         for index in 0..<page.count {
-            guard let node = page.node(index, isBranch: isBranch) else { throw .torn }
+            guard let node = page.node(index, isBranch: isBranch) else { throw .inconsistentPages }
             // LMDB never looks at the first key of a branch.
             if !isBranch || index > 0 { try follow(node.key, isBound: isBranch) }
             if isBranch { try descend(to: node.child, level: level + 1, of: depth) } else { try check(node) }
@@ -161,7 +161,7 @@ final class LMDBPageCheck {
             let first = node.value.loadUnaligned(as: UInt64.self)
             let count = try overflowCount(at: first, length: length)
             try require(first < pages && count <= pages - first)
-            for page in first..<(first + count) { try meet(page) }
+            for page in first..<(first + count) { try markVisited(page) }
             overflowPages += count
             place = first
         }
@@ -176,15 +176,15 @@ final class LMDBPageCheck {
     private func overflowCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
         let needed = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
         guard readsOverflow, first < storedPages else { return needed }
-        let page = try read(first, level: LMDBPageCheck.deepest)
+        let page = try read(first, level: LMDBPageCheck.maximumTreeDepth)
         try require(page.number == first && page.kind == .overflow && page.overflowPages >= needed)
         return page.overflowPages
     }
 
     /// Checks an entry of the free list: the number of pages that a commit freed, followed by their page numbers.
     private func checkFree(_ words: [UInt64]) throws(LMDBError) {
-        guard let count = words.first, count < words.count else { throw .torn }
-        for page in words[1...].prefix(Int(count)) { try meet(page, isFree: true) }
+        guard let count = words.first, count < words.count else { throw .inconsistentPages }
+        for page in words[1...].prefix(Int(count)) { try markVisited(page, isFree: true) }
     }
 
     private func content(of node: LMDBPage.Node, at page: UInt64?) throws(LMDBError) -> [UInt64] {
@@ -214,16 +214,16 @@ final class LMDBPageCheck {
 
     private func offset(of page: UInt64) -> off_t { off_t(page) * off_t(pageLength) }
 
-    private func isMet(_ number: UInt64) -> Bool { met[Int(number / 64)] & (1 << (number % 64)) != 0 }
+    private func isVisited(_ number: UInt64) -> Bool { visited[Int(number / 64)] & (1 << (number % 64)) != 0 }
 
-    private func meet(_ number: UInt64, isFree: Bool = false) throws(LMDBError) {
-        try require(number < pages && !isMet(number))
-        guard isFree || number < storedPages else { throw .cutOff }
-        met[Int(number / 64)] |= 1 << (number % 64)
+    private func markVisited(_ number: UInt64, isFree: Bool = false) throws(LMDBError) {
+        try require(number < pages && !isVisited(number))
+        guard isFree || number < storedPages else { throw .truncated }
+        visited[Int(number / 64)] |= 1 << (number % 64)
     }
 
-    private func require(_ isSo: Bool) throws(LMDBError) {
-        guard isSo else { throw .torn }
+    private func require(_ condition: Bool) throws(LMDBError) {
+        guard condition else { throw .inconsistentPages }
     }
 }
 #endif

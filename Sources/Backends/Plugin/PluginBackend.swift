@@ -41,7 +41,7 @@ public final class PluginBackend: StorageBackend {
 
     /// The marker for this plugin's data directories: `plugin:` and the plugin's own name, so that one plugin never
     /// opens the directory of another. Loads the library.
-    public static func folderType(_ context: BackendContext) throws(StorageError) -> String {
+    public static func directoryType(_ context: BackendContext) throws(StorageError) -> String {
         "plugin:\(try library(context).type)"
     }
 

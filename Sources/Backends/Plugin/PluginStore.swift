@@ -21,7 +21,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
     /// The prefix of the error message for a result that the interface does not allow.
     var violation: String { "the plugin \(library.type) violates the contract of a backend" }
 
-    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         struct Sink { let found: (Bytes) -> Void }
         let callback: kv_sink = { $0?.assumingMemoryBound(to: Sink.self).pointee.found($1.buffer) }
         try call("a lookup failed") { error in
@@ -107,7 +107,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
     }
 }
 
-extension RawPlace {
+extension RawMapID {
     fileprivate var space: UInt32 { UInt32(isMetadata ? KV_METADATA : KV_RECORDS) }
 }
 

@@ -31,7 +31,7 @@ public enum BackendRegistry {
         list.append(FolderMarker.guarding(RocksDBPlugin.factory()) { _ in RocksDBPlugin.marker })
         list.append(
             FolderMarker.guarding(PluginBackend.factory) { context throws(StorageError) in
-                try PluginBackend.folderType(context)
+                try PluginBackend.directoryType(context)
             })
         return list
     }()
@@ -59,7 +59,7 @@ public enum BackendRegistry {
     ) throws(StorageError) -> String {
         if type == RocksDBPlugin.type { return RocksDBPlugin.marker }
         guard type == PluginBackend.factory.type, try factory(type: type, in: list).loadsLibrary else { return type }
-        return try PluginBackend.folderType(BackendContext(path: "", partitions: 1, options: options))
+        return try PluginBackend.directoryType(BackendContext(path: "", partitions: 1, options: options))
     }
 
     /// The files of the backend with this `FolderMarker`.

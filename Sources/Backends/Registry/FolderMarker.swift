@@ -33,41 +33,41 @@ public enum FolderMarker {
                 free(place)
             }
             let type = try type?(context) ?? factory.type
-            try check(folder: context.path, type: type, partitions: context.partitions)
+            try check(directory: context.path, type: type, partitions: context.partitions)
             return try factory.open(context)
         }
     }
 
     /// The backend type in the directory's marker; `nil` if there is no marker.
     /// - Throws: `.foreign` if the marker can't be parsed, `.io` if it can't be read.
-    public static func type(of folder: String) throws(StorageError) -> String? {
-        try contents(folder)?.type
+    public static func type(of directory: String) throws(StorageError) -> String? {
+        try contents(directory)?.type
     }
 
     /// The number of partitions that the directory was created for; `nil` if there is no marker.
     /// - Throws: the same errors as `type(of:)`.
-    public static func partitions(of folder: String) throws(StorageError) -> Int? {
-        try contents(folder)?.partitions
+    public static func partitions(of directory: String) throws(StorageError) -> Int? {
+        try contents(directory)?.partitions
     }
 
-    static func hasSplitValues(_ folder: String) throws(StorageError) -> Bool {
-        try contents(folder)?.format == splitFormat
+    static func hasSplitValues(_ directory: String) throws(StorageError) -> Bool {
+        try contents(directory)?.format == splitFormat
     }
 
     /// Durable on return. Does nothing in a directory without a marker.
-    static func noteSplitValues(in folder: String) throws(StorageError) {
-        guard let found = try contents(folder) else { return }
-        try write(format: splitFormat, type: found.type, partitions: found.partitions, in: folder)
+    static func noteSplitValues(in directory: String) throws(StorageError) {
+        guard let found = try contents(directory) else { return }
+        try write(format: splitFormat, type: found.type, partitions: found.partitions, in: directory)
     }
 
-    private static func write(format: Int, type: String, partitions: Int, in folder: String) throws(StorageError) {
+    private static func write(format: Int, type: String, partitions: Int, in directory: String) throws(StorageError) {
         let text = "format \(format)\ntype \(type)\npartitions \(partitions)\n"
-        try FileReplacement.write(Array(text.utf8), to: "\(folder)/\(fileName)")
+        try FileReplacement.write(Array(text.utf8), to: "\(directory)/\(fileName)")
     }
 
-    private static func check(folder: String, type: String, partitions: Int) throws(StorageError) {
-        guard let found = try contents(folder), try !isEmpty(folder) else {
-            return try write(format: format, type: type, partitions: partitions, in: folder)
+    private static func check(directory: String, type: String, partitions: Int) throws(StorageError) {
+        guard let found = try contents(directory), try !isEmpty(directory) else {
+            return try write(format: format, type: type, partitions: partitions, in: directory)
         }
         guard found.type == type else {
             throw StorageError(
@@ -75,7 +75,7 @@ public enum FolderMarker {
                 """
                 the data directory belongs to the backend \"\(found.type)\", not \"\(type)\"; restore the \
                 previous backend type, use another directory, or run `kv backend convert`
-                """, path: folder)
+                """, path: directory)
         }
         guard found.partitions == partitions else {
             throw StorageError(
@@ -83,13 +83,14 @@ public enum FolderMarker {
                 """
                 the data directory was created for \(found.partitions) partitions, but the cluster has \
                 \(partitions); the number cannot change after a cluster is created
-                """, path: folder)
+                """, path: directory)
         }
     }
 
-    private static func contents(_ folder: String) throws(StorageError) -> (format: Int, type: String, partitions: Int)?
-    {
-        let path = "\(folder)/\(fileName)"
+    private static func contents(_ directory: String) throws(StorageError) -> (
+        format: Int, type: String, partitions: Int
+    )? {
+        let path = "\(directory)/\(fileName)"
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
@@ -120,14 +121,14 @@ public enum FolderMarker {
 
     /// Whether the directory holds nothing but the marker and the node's own files.
     /// - Throws: if the directory can't be listed, because its content is then unknown.
-    private static func isEmpty(_ folder: String) throws(StorageError) -> Bool {
-        guard let stream = opendir(folder) else { throw failure("cannot list the directory", folder) }
+    private static func isEmpty(_ directory: String) throws(StorageError) -> Bool {
+        guard let stream = opendir(directory) else { throw failure("cannot list the directory", directory) }
         defer { closedir(stream) }
         while true {
             // `readdir` leaves `errno` at 0 at the end of the directory.
             errno = 0
             guard let entry = readdir(stream) else {
-                guard errno == 0 else { throw failure("cannot list the directory", folder) }
+                guard errno == 0 else { throw failure("cannot list the directory", directory) }
                 return true
             }
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {

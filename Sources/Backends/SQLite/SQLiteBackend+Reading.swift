@@ -6,7 +6,7 @@ extension SQLiteBackend {
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try find(.read, partition, key) { row throws(StorageError) in
             guard let record = row.verifiedRecord(of: key, value: 5, isTombstone: row.isNull(5)) else {
-                throw damaged("a record of partition \(partition)")
+                throw corruption("a record of partition \(partition)")
             }
             return record
         }
@@ -16,13 +16,13 @@ extension SQLiteBackend {
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try find(.readVersion, partition, key) { row throws(StorageError) in
             guard let header = row.header(isTombstone: true) else {
-                throw damaged("a record of partition \(partition)")
+                throw corruption("a record of partition \(partition)")
             }
             return header.version
         }
     }
 
-    private func damaged(_ what: String) -> StorageError {
+    private func corruption(_ what: String) -> StorageError {
         StorageError(.damaged, "\(what) fails verification; it must be repaired from another replica", path: file)
     }
 
@@ -77,7 +77,7 @@ extension SQLiteBackend {
             guard try row(of: statement) else { return nil }
             let value = statement.bytes(1)
             guard statement.integer(0) == Int64(SQLiteSchema.metadataChecksum(scope, name, value)) else {
-                throw damaged("metadata \(name)")
+                throw corruption("metadata \(name)")
             }
             return value
         }

@@ -6,7 +6,7 @@ extension SQLiteBackend {
     /// See `StorageBackend.statistics`. Exact, O(1): each write transaction updates the record count, and SQLite
     /// maintains the count of free pages.
     public func statistics() throws(StorageError) -> BackendStatistics {
-        try lookAtLog()
+        try checkpointIfNeeded()
         let log = SQLiteFiles.size(of: "\(file)-wal")
         let reusable = try number(.freePages) * number(.pageSize)
         try identities.requireUnchanged()

@@ -71,8 +71,8 @@ public final class SQLiteBackend: StorageBackend {
         let format = opened.connection.format
         isFormatOutdated = Atomic(format.rawValue < permitted.rawValue)
         try opened.rewriteLog(of: file)
-        try opened.requireWhole(file)
-        try opened.requireOrder(file)
+        try opened.requireNotTruncated(file)
+        try opened.requireConsistentPages(file)
         try SQLiteFiles.sync(path)
         identities = try SQLiteFileIdentities(database: file)
         writer = Mutex(opened)
@@ -164,7 +164,7 @@ public final class SQLiteBackend: StorageBackend {
     /// - Parameter empties: whether to truncate the log, which frees its disk space.
     private func checkpoint(_ writer: SQLiteWriter, empties: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
-            if empties { try writer.emptyLog() } else { try writer.checkpointIfLong() }
+            if empties { try writer.truncateLog() } else { try writer.checkpointIfLong() }
         } catch {
             throw poison("the checkpoint failed", error)
         }
@@ -174,7 +174,7 @@ public final class SQLiteBackend: StorageBackend {
     /// Checkpoints the log if necessary, in case no further batch does. The reader that kept the log from restarting
     /// may have finished. The log also keeps the disk space that it once needed, up to `journal_size_limit`. If the
     /// disk has less free space than that, the space is released for values.
-    func lookAtLog() throws(StorageError) {
+    func checkpointIfNeeded() throws(StorageError) {
         let isDiskShort = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
         guard isDiskShort || isLogHeld.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in

@@ -38,9 +38,9 @@ enum SQLiteFiles {
 
     /// Makes the directory's entries and the empty log durable. Otherwise the beginning of an older log, left
     /// incomplete by a failed sync, might reappear. SQLite syncs the directory too, but doesn't report a failure.
-    static func sync(_ folder: String) throws(StorageError) {
-        try sync("\(folder)/\(SQLiteSchema.fileName)-wal", O_RDWR)
-        try sync(folder, O_RDONLY | O_DIRECTORY)
+    static func sync(_ directory: String) throws(StorageError) {
+        try sync("\(directory)/\(SQLiteSchema.fileName)-wal", O_RDWR)
+        try sync(directory, O_RDONLY | O_DIRECTORY)
     }
 
     private static func sync(_ path: String, _ flags: Int32) throws(StorageError) {
@@ -76,11 +76,11 @@ enum SQLiteFiles {
         return stat(file, &status) == 0 ? UInt64(status.st_blocks) * 512 : 0
     }
 
-    /// The free space for this user on the disk of `folder`, in bytes.
-    static func free(at folder: String) throws(StorageError) -> UInt64 {
+    /// The free space for this user on the disk of `directory`, in bytes.
+    static func free(at directory: String) throws(StorageError) -> UInt64 {
         var disk = statvfs()
-        guard statvfs(folder, &disk) == 0 else {
-            throw failure(errno, "cannot read statistics", path: folder)
+        guard statvfs(directory, &disk) == 0 else {
+            throw failure(errno, "cannot read statistics", path: directory)
         }
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }

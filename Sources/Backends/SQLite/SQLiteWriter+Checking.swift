@@ -6,12 +6,12 @@ import KVProtocols
 extension SQLiteWriter {
     /// A database with more pages than this (1 GiB) is not checked, because startup must not have to read all of a
     /// large file.
-    private static let mostPages = 1 << 18
+    private static let maximumCheckedPages = 1 << 18
 
     /// Checks that the database was not truncated. SQLite detects only whole missing pages, and reads a missing part of
     /// the last page as zeros, so its keys would silently be absent. While the log is not empty, the database may
     /// legitimately lack pages.
-    func requireWhole(_ file: String) throws(StorageError) {
+    func requireNotTruncated(_ file: String) throws(StorageError) {
         guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.size(of: "\(file)-wal") == 0 else { return }
         throw StorageError(
             .damaged,
@@ -23,11 +23,11 @@ extension SQLiteWriter {
 
     /// Checks that the pages are consistent, and that keys ascend. Pages have no checksums, so a flipped bit can hide
     /// records without any error, and a page in use that is mistaken for a free one is soon overwritten.
-    func requireOrder(_ file: String) throws(StorageError) {
+    func requireConsistentPages(_ file: String) throws(StorageError) {
         let found: String?
         do throws(SQLiteError) {
-            guard try connection.integer("PRAGMA page_count") <= SQLiteWriter.mostPages else { return }
-            found = try disorder()
+            guard try connection.integer("PRAGMA page_count") <= SQLiteWriter.maximumCheckedPages else { return }
+            found = try firstInconsistency()
         } catch {
             // A block that can't be read is reported when it is needed.
             guard error.primaryCode != SQLITE_IOERR else { return }
@@ -50,19 +50,19 @@ extension SQLiteWriter {
     }
 
     /// Describes the first inconsistency in the pages or in the tree of records; `nil` if there is none.
-    private func disorder() throws(SQLiteError) -> String? {
+    private func firstInconsistency() throws(SQLiteError) -> String? {
         let pages = try connection.text("PRAGMA quick_check(1)") ?? ""
         // Other findings are about single records, which have checksums of their own.
         if pages.hasPrefix("***") {
             let finding = String(pages.split(separator: "\n").last ?? "")
             return SQLiteWriter.isReadFailure(finding) ? nil : finding
         }
-        if let finding = try keyDisorder() { return finding }
+        if let finding = try keyOrderViolation() { return finding }
         return try indexMismatch()
     }
 
     /// The quick check does not verify the key order, on which lookups depend.
-    private func keyDisorder() throws(SQLiteError) -> String? {
+    private func keyOrderViolation() throws(SQLiteError) -> String? {
         // The index is named, because SQLite may otherwise use one that a user added.
         let rows = try connection.prepare(
             "SELECT partition, key FROM records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")

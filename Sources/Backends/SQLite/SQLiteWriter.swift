@@ -89,16 +89,16 @@ final class SQLiteWriter: @unchecked Sendable {
     private func restartLog() throws(Failure) -> Bool {
         guard logPages.pointee > 0 else { return false }
         do throws(SQLiteError) {
-            guard try moveLog(SQLITE_CHECKPOINT_RESTART) else { return false }
+            guard try runCheckpoint(SQLITE_CHECKPOINT_RESTART) else { return false }
         } catch {
             throw .unknown(error)
         }
-        beginAnew()
+        resetLogCounters()
         return true
     }
 
     /// Records that the log has restarted, so the next batch is the first one in it.
-    private func beginAnew() {
+    private func resetLogCounters() {
         logPages.pointee = 0
         nextRestart = restartPages
     }
@@ -168,20 +168,20 @@ final class SQLiteWriter: @unchecked Sendable {
             return
         }
         let restarts = pages >= nextRestart
-        let isMoved = try moveLog(restarts ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
+        let isMoved = try runCheckpoint(restarts ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
         guard restarts else { return }
-        if isMoved { beginAnew() } else { nextRestart = pages + checkpointPages }
+        if isMoved { resetLogCounters() } else { nextRestart = pages + checkpointPages }
     }
 
     /// Checkpoints the log into the database and truncates it, which frees its disk space. Does nothing if a reader or
     /// a full disk blocks the checkpoint.
-    func emptyLog() throws(SQLiteError) {
-        if try moveLog(SQLITE_CHECKPOINT_TRUNCATE) { beginAnew() }
+    func truncateLog() throws(SQLiteError) {
+        if try runCheckpoint(SQLITE_CHECKPOINT_TRUNCATE) { resetLogCounters() }
     }
 
     /// - Returns: whether the checkpoint completed, as defined by `mode`; `false` if a reader or a full disk blocked
     ///   it.
-    private func moveLog(_ mode: Int32) throws(SQLiteError) -> Bool {
+    private func runCheckpoint(_ mode: Int32) throws(SQLiteError) -> Bool {
         let code = sqlite3_wal_checkpoint_v2(connection.handle, nil, mode, nil, nil)
         guard code != SQLITE_OK else { return true }
         let error = SQLiteError(code: code, connection: connection.handle)
@@ -203,7 +203,7 @@ final class SQLiteWriter: @unchecked Sendable {
         connection.wait(milliseconds: 1000)
         defer { connection.wait(milliseconds: SQLiteWriter.busyTimeout) }
         do throws(SQLiteError) {
-            if try moveLog(SQLITE_CHECKPOINT_TRUNCATE) { return }
+            if try runCheckpoint(SQLITE_CHECKPOINT_TRUNCATE) { return }
         } catch {
             throw error.storageError("cannot checkpoint the write-ahead log", path: file)
         }

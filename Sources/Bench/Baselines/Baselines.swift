@@ -9,7 +9,7 @@ import KVProtocols
 /// every backend's read: it verifies the checksum and returns a newly allocated record.
 package enum Baselines {
     /// A backend's baselines: the plain one, then the checked one. Empty if it has none.
-    package static func of(engine type: String) -> [BenchContender] {
+    package static func of(backend type: String) -> [BenchContender] {
         switch type {
         case "file":
             pair(
@@ -20,7 +20,7 @@ package enum Baselines {
                 """,
                 "openat, fgetxattr, read, close; scans are given the sorted names"
             ) {
-                folder, checks throws(StorageError) in try RawFiles(folder, checks: checks)
+                directory, checks throws(StorageError) in try RawFiles(directory, checks: checks)
             }
         #if SQLite
         case "sqlite":
@@ -28,7 +28,7 @@ package enum Baselines {
                 type, "BEGIN IMMEDIATE, a prepared INSERT OR REPLACE per record, COMMIT; WAL, synchronous=FULL",
                 "a prepared SELECT, with one connection per thread"
             ) {
-                folder, checks throws(StorageError) in try RawSQLite(folder, checks: checks)
+                directory, checks throws(StorageError) in try RawSQLite(directory, checks: checks)
             }
         #endif
         #if LMDB
@@ -37,7 +37,7 @@ package enum Baselines {
                 type, "mdb_txn_begin, mdb_cursor_put with MDB_RESERVE per record, mdb_txn_commit; default sync mode",
                 "mdb_txn_renew, mdb_get, mdb_txn_reset, with one transaction per thread"
             ) {
-                folder, checks throws(StorageError) in try RawLMDB(folder, checks: checks)
+                directory, checks throws(StorageError) in try RawLMDB(directory, checks: checks)
             }
         #endif
         default: []
@@ -52,11 +52,11 @@ package enum Baselines {
             BenchContender(
                 name: "raw-\(type)", baseline: nil,
                 summary: "write: \(writing). Read: \(reading); copies the value without verifying it"
-            ) { folder throws(StorageError) in try open(folder, false) },
+            ) { directory throws(StorageError) in try open(directory, false) },
             BenchContender(
                 name: "checked-\(type)", baseline: "raw-\(type)",
                 summary: "the same calls as raw-\(type); a read also allocates a record and verifies its checksum"
-            ) { folder throws(StorageError) in try open(folder, true) },
+            ) { directory throws(StorageError) in try open(directory, true) },
         ]
     }
 

@@ -7,25 +7,25 @@ import Synchronization
 /// The minimal system calls for a durable store with one file per key, in the file backend's layout.
 final class RawFiles: BenchTarget {
     /// For this many files or more, one sync of the file system replaces one sync per file, as in the backend.
-    private static let wholeSyncCount = 32
+    private static let syncfsThreshold = 32
     static let attribute = "user.kv.record"
 
-    private let folder: String
+    private let directory: String
     private let checks: Bool
     private let values: Int32
     private let temporary: Int32
     /// The sorted keys of each partition, built by `prepareScans`.
     private let names = Mutex<[PartitionID: [Key]]>([:])
 
-    init(_ folder: String, checks: Bool) throws(StorageError) {
-        self.folder = folder
+    init(_ directory: String, checks: Bool) throws(StorageError) {
+        self.directory = directory
         self.checks = checks
-        values = openFolder(folder)
-        try RawFiles.check(values, "open", folder)
+        values = openDirectory(directory)
+        try RawFiles.check(values, "open", directory)
         let hidden = ".backend-temporary"
-        if mkdirat(values, hidden, 0o700) != 0, errno != EEXIST { try RawFiles.check(-1, "mkdirat", folder) }
+        if mkdirat(values, hidden, 0o700) != 0, errno != EEXIST { try RawFiles.check(-1, "mkdirat", directory) }
         temporary = openat(values, hidden, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        try RawFiles.check(temporary, "openat", folder)
+        try RawFiles.check(temporary, "openat", directory)
     }
 
     @discardableResult
@@ -38,8 +38,8 @@ final class RawFiles: BenchTarget {
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
         let stored = batch.count { if case .put = $0 { true } else { false } }
-        let syncsAll = stored >= RawFiles.wholeSyncCount
-        // These files stay open until they are synced individually. There are fewer than `wholeSyncCount`.
+        let syncsAll = stored >= RawFiles.syncfsThreshold
+        // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
         var files: [Int32] = []
         defer { for file in files { closeFile(file) } }
         var staged = 0
@@ -51,27 +51,27 @@ final class RawFiles: BenchTarget {
                 staged += 1
                 if syncsAll { closeFile(file) } else { files.append(file) }
             case .purge: removes = true
-            default: throw Baselines.unsupported(folder)
+            default: throw Baselines.unsupported(directory)
             }
         }
         // A put and a removal of one key in a batch would have to keep their order; the comparison's batches have only
         // one kind of operation.
-        guard stored == 0 || !removes else { throw Baselines.unsupported(folder) }
+        guard stored == 0 || !removes else { throw Baselines.unsupported(directory) }
         try syncsAll ? syncFileSystem() : sync(files)
         var number = 0
         for operation in batch {
             switch operation {
             case .put(_, let key, _):
                 let result = RawFiles.withName(key) { place(RawFiles.name(number), $0) }
-                try RawFiles.check(result, "renameat", folder)
+                try RawFiles.check(result, "renameat", directory)
                 number += 1
             case .purge(_, let key):
                 let result = RawFiles.withName(key) { unlinkat(values, $0, 0) }
-                if result != 0, errno != ENOENT { try RawFiles.check(result, "unlinkat", folder) }
-            default: throw Baselines.unsupported(folder)
+                if result != 0, errno != ENOENT { try RawFiles.check(result, "unlinkat", directory) }
+            default: throw Baselines.unsupported(directory)
             }
         }
-        try RawFiles.check(fsync(values), "fsync", folder)
+        try RawFiles.check(fsync(values), "fsync", directory)
     }
 
     /// Renames a temporary file to a key's name. A later batch overwrites the replaced file, as in the backend.
@@ -83,21 +83,23 @@ final class RawFiles: BenchTarget {
     /// Writes one temporary file and leaves it open.
     private func stage(_ record: Record, number: Int) throws(StorageError) -> Int32 {
         let file = openat(temporary, RawFiles.name(number), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        try RawFiles.check(file, "openat", folder)
+        try RawFiles.check(file, "openat", directory)
         do throws(StorageError) {
             var status = stat()
-            try RawFiles.check(fstat(file, &status), "fstat", folder)
+            try RawFiles.check(fstat(file, &status), "fstat", directory)
             let length = record.value?.count ?? 0
-            if Int(status.st_size) > length { try RawFiles.check(ftruncate(file, off_t(length)), "ftruncate", folder) }
+            if Int(status.st_size) > length {
+                try RawFiles.check(ftruncate(file, off_t(length)), "ftruncate", directory)
+            }
             if let value = record.value, !value.isEmpty {
-                let count = try RawFiles.check(write(file, value, value.count), "write", folder)
-                guard count == value.count else { throw Baselines.failure("write", "the disk is full", folder) }
+                let count = try RawFiles.check(write(file, value, value.count), "write", directory)
+                guard count == value.count else { throw Baselines.failure("write", "the disk is full", directory) }
             }
             let code = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
                 RecordHeader(record).write(to: header)
                 return fsetxattr(file, RawFiles.attribute, header.baseAddress, header.count, 0)
             }
-            try RawFiles.check(code, "fsetxattr", folder)
+            try RawFiles.check(code, "fsetxattr", directory)
         } catch {
             closeFile(file)
             throw error
@@ -106,14 +108,14 @@ final class RawFiles: BenchTarget {
     }
 
     private func syncFileSystem() throws(StorageError) {
-        try RawFiles.check(syncfs(values), "syncfs", folder)
+        try RawFiles.check(syncfs(values), "syncfs", directory)
     }
 
     private func sync(_ files: [Int32]) throws(StorageError) {
         for file in files where files.count > 1 {
             _ = sync_file_range(file, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
         }
-        for file in files { try RawFiles.check(fsync(file), "fsync", folder) }
+        for file in files { try RawFiles.check(fsync(file), "fsync", directory) }
     }
 
     private static func name(_ number: Int) -> String { String(number, radix: 16) }
@@ -141,12 +143,12 @@ final class RawFiles: BenchTarget {
     }
 
     func reader() throws(StorageError) -> any BenchReader {
-        RawFilesReader(folder, values, checks: checks, names: names.withLock { $0 })
+        RawFilesReader(directory, values, checks: checks, names: names.withLock { $0 })
     }
 
     /// Lists and sorts the file names, because a directory is unordered.
     func prepareScans() throws(StorageError) {
-        guard let stream = opendir(folder) else { return _ = try RawFiles.check(-1, "opendir", folder) }
+        guard let stream = opendir(directory) else { return _ = try RawFiles.check(-1, "opendir", directory) }
         defer { closedir(stream) }
         var found: [PartitionID: [Key]] = [:]
         while let entry = readdir(stream) {
@@ -166,5 +168,5 @@ final class RawFiles: BenchTarget {
     }
 }
 
-private func openFolder(_ path: String) -> Int32 { open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
+private func openDirectory(_ path: String) -> Int32 { open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
 private func closeFile(_ file: Int32) { _ = close(file) }

@@ -5,14 +5,14 @@ import KVProtocols
 
 /// Opens a file for each record, as any backend with one file per key must.
 final class RawFilesReader: BenchReader {
-    private let folder: String
+    private let directory: String
     private let descriptor: Int32
     private let checks: Bool
     private let names: [PartitionID: [Key]]
     private var buffer = [UInt8](repeating: 0, count: 1 << 16)
 
-    init(_ folder: String, _ descriptor: Int32, checks: Bool, names: [PartitionID: [Key]]) {
-        self.folder = folder
+    init(_ directory: String, _ descriptor: Int32, checks: Bool, names: [PartitionID: [Key]]) {
+        self.directory = directory
         self.descriptor = descriptor
         self.checks = checks
         self.names = names
@@ -33,17 +33,17 @@ final class RawFilesReader: BenchReader {
                 count = readBytes(file, buffer.baseAddress, header.valueLength)
                 filled = max(0, count)
             }
-            try RawFiles.check(count, "read", folder)
+            try RawFiles.check(count, "read", directory)
             let record = header.record(value: value)
             guard count == header.valueLength, record.isIntact(for: key) else {
-                throw StorageError(.damaged, "a baseline read a corrupt record", path: folder)
+                throw StorageError(.damaged, "a baseline read a corrupt record", path: directory)
             }
             return record
         }
     }
 
     private func fill(_ buffer: inout [UInt8], _ count: Int, from file: Int32) throws(StorageError) -> Int {
-        try RawFiles.check(buffer.withUnsafeMutableBytes { readBytes(file, $0.baseAddress, count) }, "read", folder)
+        try RawFiles.check(buffer.withUnsafeMutableBytes { readBytes(file, $0.baseAddress, count) }, "read", directory)
     }
 
     private func open<Result>(
@@ -52,13 +52,13 @@ final class RawFilesReader: BenchReader {
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC | Int32(KV_O_NOATIME)
         let file = RawFiles.withName(key) { openat(descriptor, $0, flags) }
         if file < 0, errno == ENOENT { return nil }
-        try RawFiles.check(file, "openat", folder)
+        try RawFiles.check(file, "openat", directory)
         defer { close(file) }
         let header = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
             let count = fgetxattr(file, RawFiles.attribute, header.baseAddress, header.count)
             return count == header.count ? RecordHeader(UnsafeRawBufferPointer(header)) : nil
         }
-        guard let header else { throw Baselines.failure("fgetxattr", "no header", folder) }
+        guard let header else { throw Baselines.failure("fgetxattr", "no header", directory) }
         return try body(file, header)
     }
 

@@ -10,48 +10,48 @@ import KVProtocols
 final class RawLMDB: BenchTarget, @unchecked Sendable {
     private static let mapBytes = 64 << 30
 
-    private let folder: String
+    private let directory: String
     private let checks: Bool
     private let environment: OpaquePointer
     private let records: MDB_dbi
 
-    init(_ folder: String, checks: Bool) throws(StorageError) {
-        self.folder = folder
+    init(_ directory: String, checks: Bool) throws(StorageError) {
+        self.directory = directory
         self.checks = checks
         var created: OpaquePointer?
-        try RawLMDB.check(mdb_env_create(&created), "mdb_env_create", folder)
-        guard let created else { throw Baselines.failure("mdb_env_create", "no environment", folder) }
+        try RawLMDB.check(mdb_env_create(&created), "mdb_env_create", directory)
+        guard let created else { throw Baselines.failure("mdb_env_create", "no environment", directory) }
         environment = created
-        try RawLMDB.check(mdb_env_set_mapsize(created, RawLMDB.mapBytes), "mdb_env_set_mapsize", folder)
-        try RawLMDB.check(mdb_env_set_maxdbs(created, 1), "mdb_env_set_maxdbs", folder)
-        try RawLMDB.check(mdb_env_open(created, folder, UInt32(MDB_NOTLS), 0o600), "mdb_env_open", folder)
+        try RawLMDB.check(mdb_env_set_mapsize(created, RawLMDB.mapBytes), "mdb_env_set_mapsize", directory)
+        try RawLMDB.check(mdb_env_set_maxdbs(created, 1), "mdb_env_set_maxdbs", directory)
+        try RawLMDB.check(mdb_env_open(created, directory, UInt32(MDB_NOTLS), 0o600), "mdb_env_open", directory)
         var transaction: OpaquePointer?
         var opened: MDB_dbi = 0
-        try RawLMDB.check(mdb_txn_begin(created, nil, 0, &transaction), "mdb_txn_begin", folder)
-        try RawLMDB.check(mdb_dbi_open(transaction, nil, 0, &opened), "mdb_dbi_open", folder)
-        try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", folder)
+        try RawLMDB.check(mdb_txn_begin(created, nil, 0, &transaction), "mdb_txn_begin", directory)
+        try RawLMDB.check(mdb_dbi_open(transaction, nil, 0, &opened), "mdb_dbi_open", directory)
+        try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", directory)
         records = opened
     }
 
-    static func check(_ code: Int32, _ call: String, _ folder: String) throws(StorageError) {
+    static func check(_ code: Int32, _ call: String, _ directory: String) throws(StorageError) {
         guard code == MDB_SUCCESS else {
-            throw Baselines.failure(call, String(cString: mdb_strerror(code)), folder)
+            throw Baselines.failure(call, String(cString: mdb_strerror(code)), directory)
         }
     }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
         var transaction: OpaquePointer?
         var cursor: OpaquePointer?
-        try RawLMDB.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin", folder)
+        try RawLMDB.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin", directory)
         do throws(StorageError) {
-            try RawLMDB.check(mdb_cursor_open(transaction, records, &cursor), "mdb_cursor_open", folder)
+            try RawLMDB.check(mdb_cursor_open(transaction, records, &cursor), "mdb_cursor_open", directory)
             defer { mdb_cursor_close(cursor) }
             try batch.forEachInPlace { operation throws(StorageError) in try apply(operation, transaction, cursor) }
         } catch {
             mdb_txn_abort(transaction)
             throw error
         }
-        try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", folder)
+        try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", directory)
     }
 
     /// Not inlined, so that nothing is copied.
@@ -63,8 +63,8 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         case .put(let partition, let key, let record): try put(partition, key, record, cursor)
         case .purge(let partition, let key):
             let code = RawLMDB.withKey(partition, key) { mdb_del(transaction, records, &$0, nil) }
-            if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_del", folder) }
-        default: throw Baselines.unsupported(folder)
+            if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_del", directory) }
+        default: throw Baselines.unsupported(directory)
         }
     }
 
@@ -74,7 +74,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         let length = record.value?.count ?? 0
         var space = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
         let code = RawLMDB.withKey(partition, key) { mdb_cursor_put(cursor, &$0, &space, UInt32(MDB_RESERVE)) }
-        try RawLMDB.check(code, "mdb_cursor_put", folder)
+        try RawLMDB.check(code, "mdb_cursor_put", directory)
         RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: space.mv_data, count: space.mv_size))
         record.value?.withUnsafeBytes { bytes in
             guard let start = bytes.baseAddress else { return }
@@ -98,7 +98,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
     }
 
     func reader() throws(StorageError) -> any BenchReader {
-        try RawLMDBReader(environment, records, checks: checks, folder)
+        try RawLMDBReader(environment, records, checks: checks, directory)
     }
 
     func prepareScans() throws(StorageError) {}
@@ -110,32 +110,32 @@ private final class RawLMDBReader: BenchReader {
     private let transaction: OpaquePointer
     private let records: MDB_dbi
     private let checks: Bool
-    private let folder: String
+    private let directory: String
     private var buffer = ValueBuffer()
 
-    init(_ environment: OpaquePointer, _ records: MDB_dbi, checks: Bool, _ folder: String) throws(StorageError) {
+    init(_ environment: OpaquePointer, _ records: MDB_dbi, checks: Bool, _ directory: String) throws(StorageError) {
         var begun: OpaquePointer?
-        try RawLMDB.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &begun), "mdb_txn_begin", folder)
-        guard let begun else { throw Baselines.failure("mdb_txn_begin", "no transaction", folder) }
+        try RawLMDB.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &begun), "mdb_txn_begin", directory)
+        guard let begun else { throw Baselines.failure("mdb_txn_begin", "no transaction", directory) }
         mdb_txn_reset(begun)
         transaction = begun
         self.records = records
         self.checks = checks
-        self.folder = folder
+        self.directory = directory
     }
 
     deinit { mdb_txn_abort(transaction) }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         if checks { return try record(partition, key)?.value?.count }
-        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", folder)
+        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         guard let stored = try find(partition, key) else { return nil }
         return buffer.take(UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...]))
     }
 
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", folder)
+        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         guard let stored = try find(partition, key) else { return nil }
         return try checked(stored, of: key)
@@ -145,23 +145,23 @@ private final class RawLMDBReader: BenchReader {
         var value = MDB_val()
         let code = RawLMDB.withKey(partition, key) { mdb_get(transaction, records, &$0, &value) }
         if code == MDB_NOTFOUND { return nil }
-        try RawLMDB.check(code, "mdb_get", folder)
+        try RawLMDB.check(code, "mdb_get", directory)
         return UnsafeRawBufferPointer(start: value.mv_data, count: value.mv_size)
     }
 
     private func checked(_ stored: UnsafeRawBufferPointer, of key: Key) throws(StorageError) -> Record {
         let value = UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...])
         guard let record = RecordHeader(stored)?.verifiedRecord(of: key, value: value) else {
-            throw StorageError(.damaged, "a baseline read a corrupt record", path: folder)
+            throw StorageError(.damaged, "a baseline read a corrupt record", path: directory)
         }
         return record
     }
 
     func scan(_ request: ScanRequest) throws(StorageError) -> Int {
-        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", folder)
+        try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         var opened: OpaquePointer?
-        try RawLMDB.check(mdb_cursor_open(transaction, records, &opened), "mdb_cursor_open", folder)
+        try RawLMDB.check(mdb_cursor_open(transaction, records, &opened), "mdb_cursor_open", directory)
         defer { mdb_cursor_close(opened) }
         let start = request.after ?? Key(unchecked: [])
         var value = MDB_val()
@@ -188,7 +188,7 @@ private final class RawLMDBReader: BenchReader {
             }
             code = mdb_cursor_get(opened, &found, &value, MDB_NEXT)
         }
-        if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_cursor_get", folder) }
+        if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_cursor_get", directory) }
         return checks ? entries.count : count
     }
 }

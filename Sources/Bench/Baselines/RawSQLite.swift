@@ -33,8 +33,8 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
     private var begin: OpaquePointer?
     private var commit: OpaquePointer?
 
-    init(_ folder: String, checks: Bool) throws(StorageError) {
-        file = "\(folder)/kv.sqlite3"
+    init(_ directory: String, checks: Bool) throws(StorageError) {
+        file = "\(directory)/kv.sqlite3"
         self.checks = checks
         connection = try RawSQLite.open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
         try execute(RawSQLite.settings)

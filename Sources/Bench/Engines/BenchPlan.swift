@@ -90,7 +90,7 @@ package struct BenchResult: Sendable {
     /// The time that one thread spent in calls. Operations per second are the total of all threads.
     package var seconds = 0.0
     /// The CPU time of those calls, including system calls.
-    package var processorSeconds = 0.0
+    package var cpuSeconds = 0.0
     package var latency = LatencyHistogram()
     /// The bytes of keys and values that were submitted for storage.
     package var bytesStored: UInt64 = 0
@@ -108,5 +108,5 @@ package struct BenchResult: Sendable {
     package init() {}
 
     package var rate: Double { seconds > 0 ? Double(operations) / seconds : 0 }
-    package var processorTime: Double { operations > 0 ? processorSeconds / Double(operations) : 0 }
+    package var cpuTimePerOperation: Double { operations > 0 ? cpuSeconds / Double(operations) : 0 }
 }

@@ -8,7 +8,7 @@ package struct BenchPlot {
     struct Entry {
         var label: String
         /// Values in ascending order. A line joins them all, and the one at index `mark` is drawn as a mark.
-        var figures: [Double]
+        var metrics: [Double]
         var mark: Int
         var isBaseline: Bool
         /// The entry's tooltip.
@@ -25,8 +25,8 @@ package struct BenchPlot {
     private static let width = labelWidth + plotWidth + 40
 
     var svg: String {
-        let figures = entries.flatMap(\.figures).filter { $0 > 0 }
-        guard let low = figures.min(), let high = figures.max() else { return "" }
+        let metrics = entries.flatMap(\.metrics).filter { $0 > 0 }
+        guard let low = metrics.min(), let high = metrics.max() else { return "" }
         let (first, last) = BenchPlot.decades(low, high)
         let height = Double(entries.count) * BenchPlot.rowHeight + 30
         var text = """
@@ -54,11 +54,11 @@ package struct BenchPlot {
             text +=
                 "<text class=\"name\" x=\"\(BenchPlot.place(BenchPlot.labelWidth - 10))\" y=\"\(y)\" dy=\"4\" text-anchor=\"end\">"
             text += "\(HTMLText.escape(entry.label))</text>"
-            let known = entry.figures.filter { $0 > 0 }
+            let known = entry.metrics.filter { $0 > 0 }
             if let from = known.first, let to = known.last {
                 text +=
                     "<line x1=\"\(BenchPlot.place(x(from)))\" x2=\"\(BenchPlot.place(x(to)))\" y1=\"\(y)\" y2=\"\(y)\"/>"
-                let middle = entry.figures[entry.mark]
+                let middle = entry.metrics[entry.mark]
                 if middle > 0 { text += "<circle cx=\"\(BenchPlot.place(x(middle)))\" cy=\"\(y)\" r=\"4\"/>" }
             }
             text += "</g>\n"

@@ -59,7 +59,7 @@ extension BenchReport {
             guard !rows.isEmpty else { return "" }
             return """
                 <h3>\(mix.rawValue), values of \(size) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
-                <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(figures)))</details>
+                <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(metrics)))</details>
 
                 """
         }
@@ -69,13 +69,13 @@ extension BenchReport {
     private func ratePlot(_ rows: [Row]) -> String {
         let entries = rows.map { row in
             BenchPlot.Entry(
-                label: label(row), figures: [row.rate.lowest, row.rate.median, row.rate.highest], mark: 1,
+                label: label(row), metrics: [row.rate.lowest, row.rate.median, row.rate.highest], mark: 1,
                 isBaseline: isBaseline(row),
-                title: "\(label(row)): \(BenchFormat.spread(row.rate, BenchFormat.figure)) per second")
+                title: "\(label(row)): \(BenchFormat.spread(row.rate, BenchFormat.metric)) per second")
         }
         return BenchPlot(
             caption: "Operations per second: median, and range over rounds (logarithmic)", entries: entries,
-            format: { BenchFormat.figure($0) }
+            format: { BenchFormat.metric($0) }
         ).svg
     }
 
@@ -83,10 +83,10 @@ extension BenchReport {
         let time = { (nanoseconds: Double) in BenchFormat.duration(nanoseconds: nanoseconds) }
         let entries = rows.map { row in
             let latency = row.latency
-            let figures = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
+            let metrics = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
             return BenchPlot.Entry(
-                label: label(row), figures: figures, mark: 0, isBaseline: isBaseline(row),
-                title: "\(label(row)): p50 \(time(figures[0])), p99 \(time(figures[1])), p99.9 \(time(figures[2]))")
+                label: label(row), metrics: metrics, mark: 0, isBaseline: isBaseline(row),
+                title: "\(label(row)): p50 \(time(metrics[0])), p99 \(time(metrics[1])), p99.9 \(time(metrics[2]))")
         }
         return BenchPlot(
             caption: "Latency: p50, and a line to p99.9 (logarithmic)", entries: entries, format: time
@@ -95,5 +95,5 @@ extension BenchReport {
 
     private func label(_ row: Row) -> String { "\(row.contender), \(row.cell.writers)" }
 
-    private func isBaseline(_ row: Row) -> Bool { contenders.first { $0.name == row.contender }?.isEngine == false }
+    private func isBaseline(_ row: Row) -> Bool { contenders.first { $0.name == row.contender }?.isBackend == false }
 }

@@ -10,7 +10,7 @@ extension BenchReport {
         let document = Document(
             machine: Dictionary(machine) { _, last in last },
             plan: Document.Plan(
-                rounds: plan.rounds, seconds: figure(plan.seconds),
+                rounds: plan.rounds, seconds: metric(plan.seconds),
                 operations: OrNull(plan.operations == .max ? nil : plan.operations), keys: plan.keys,
                 storeBytes: plan.storeBytes),
             notes: notes,
@@ -26,20 +26,20 @@ extension BenchReport {
         return Document.Result(
             contender: row.contender, mix: row.cell.mix.rawValue, valueBytes: row.cell.size, writers: row.cell.writers,
             operationsPerSecond: spread(row.rate), timeRatio: spread(timeRatio(row)),
-            processorNs: figure(row.processorTime.median * 1e9), processorRatio: spread(processorRatio(row)),
-            latencyNs: percentiles, writtenPerByte: figure(row.writtenPerByte), diskBytes: figure(row.bytesOnDisk),
-            storedKeys: figure(row.storedKeys), diskBytesPerKey: figure(row.bytesPerKey),
-            ownMemoryBytes: figure(row.ownMemory), mappedMemoryBytes: figure(row.mappedMemory),
-            roundsOperationsPerSecond: row.rounds.map { figure($0.rate) })
+            processorNs: metric(row.cpuTimePerOperation.median * 1e9), processorRatio: spread(processorRatio(row)),
+            latencyNs: percentiles, writtenPerByte: metric(row.writtenPerByte), diskBytes: metric(row.bytesOnDisk),
+            storedKeys: metric(row.storedKeys), diskBytesPerKey: metric(row.bytesPerKey),
+            ownMemoryBytes: metric(row.ownMemory), mappedMemoryBytes: metric(row.mappedMemory),
+            roundsOperationsPerSecond: row.rounds.map { metric($0.rate) })
     }
 
     /// Rounds to three decimals. JSON has no infinite numbers, so they become null.
-    private func figure(_ value: Double?) -> OrNull<Double> {
+    private func metric(_ value: Double?) -> OrNull<Double> {
         OrNull(value.flatMap { Double(BenchFormat.decimals($0, 3)) })
     }
 
     private func spread(_ spread: BenchSpread?) -> OrNull<[String: OrNull<Double>]> {
-        OrNull(spread.map { ["median": figure($0.median), "min": figure($0.lowest), "max": figure($0.highest)] })
+        OrNull(spread.map { ["median": metric($0.median), "min": metric($0.lowest), "max": metric($0.highest)] })
     }
 }
 

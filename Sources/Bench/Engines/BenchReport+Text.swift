@@ -8,17 +8,17 @@ extension BenchReport {
     ]
 
     /// A row's results, in the order of `columns`. "n/a" marks an unavailable result, and "" one that does not apply.
-    func figures(_ row: Row) -> [String] {
+    func metrics(_ row: Row) -> [String] {
         let latency = row.latency
         let time = { (fraction: Double) in BenchFormat.duration(nanoseconds: Double(latency.percentile(fraction))) }
         let ratio = { (spread: BenchSpread?) in spread.map { BenchFormat.spread($0, BenchFormat.ratio) } ?? "" }
         let storesBytes = row.rounds.contains { $0.bytesStored > 0 }
         return [
-            row.contender, String(row.cell.writers), BenchFormat.spread(row.rate, BenchFormat.figure),
-            ratio(timeRatio(row)), BenchFormat.duration(nanoseconds: row.processorTime.median * 1e9),
+            row.contender, String(row.cell.writers), BenchFormat.spread(row.rate, BenchFormat.metric),
+            ratio(timeRatio(row)), BenchFormat.duration(nanoseconds: row.cpuTimePerOperation.median * 1e9),
             ratio(processorRatio(row)), time(0.5), time(0.95), time(0.99), time(0.999),
             BenchFormat.duration(nanoseconds: Double(latency.longest)),
-            storesBytes ? row.writtenPerByte.map(BenchFormat.figure) ?? "n/a" : "",
+            storesBytes ? row.writtenPerByte.map(BenchFormat.metric) ?? "n/a" : "",
             row.cell.mix.writes ? row.storedKeys.map { BenchFormat.thousands(Int64($0)) } ?? "n/a" : "",
             row.cell.mix.writes ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
             row.ownMemory.map(BenchFormat.bytes) ?? "n/a", row.mappedMemory.map(BenchFormat.bytes) ?? "n/a",
@@ -34,7 +34,7 @@ extension BenchReport {
                 let rows = cells.filter { $0.size == size && $0.mix == mix }.flatMap(rows(of:))
                 guard !rows.isEmpty else { continue }
                 lines += ["", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(size: size)) keys"]
-                lines += BenchFormat.aligned([BenchReport.columns] + rows.map(figures))
+                lines += BenchFormat.aligned([BenchReport.columns] + rows.map(metrics))
             }
         }
         return (lines + ["", BenchReport.purpose]).joined(separator: "\n") + "\n"

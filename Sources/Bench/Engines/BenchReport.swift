@@ -12,7 +12,7 @@ package struct BenchReport: Sendable {
         /// Operations per second.
         package var rate: BenchSpread { BenchSpread(rounds.map(\.rate)) }
         /// CPU seconds per operation.
-        package var processorTime: BenchSpread { BenchSpread(rounds.map(\.processorTime)) }
+        package var cpuTimePerOperation: BenchSpread { BenchSpread(rounds.map(\.cpuTimePerOperation)) }
 
         /// The latencies of all rounds together.
         package var latency: LatencyHistogram {
@@ -89,7 +89,9 @@ package struct BenchReport: Sendable {
 
     /// The ratio of CPU times, which shows the remaining difference when both do the same disk I/O.
     package func processorRatio(_ row: Row) -> BenchSpread? {
-        ratio(row) { own, base in base.processorTime > 0 ? own.processorTime / base.processorTime : nil }
+        ratio(row) { own, base in
+            base.cpuTimePerOperation > 0 ? own.cpuTimePerOperation / base.cpuTimePerOperation : nil
+        }
     }
 
     private func ratio(_ row: Row, _ divide: (BenchResult, BenchResult) -> Double?) -> BenchSpread? {

@@ -17,18 +17,18 @@ package struct BenchRunner: Sendable {
 
     private let plan: BenchPlan
     private let contenders: [BenchContender]
-    private let folder: String
+    private let directory: String
 
-    /// - Parameter folder: an existing directory. Each store gets its own subdirectory, which is removed afterwards.
+    /// - Parameter directory: an existing directory. Each store gets its own subdirectory, which is removed afterwards.
     /// - Throws: `.invalid` for a plan outside its limits, or two contenders with the same name.
-    package init(_ plan: BenchPlan, _ contenders: [BenchContender], folder: String) throws(StorageError) {
+    package init(_ plan: BenchPlan, _ contenders: [BenchContender], directory: String) throws(StorageError) {
         try plan.validate()
         guard !contenders.isEmpty, Set(contenders.map(\.name)).count == contenders.count else {
             throw StorageError(.invalid, "specify at least one backend, without duplicates")
         }
         self.plan = plan
         self.contenders = contenders
-        self.folder = folder
+        self.directory = directory
     }
 
     /// The cells of one size in order: each uses the store that the previous one left.
@@ -43,7 +43,7 @@ package struct BenchRunner: Sendable {
     /// - Throws: the first error of any store, including a failed verification of its content. The stores' directories
     ///   are removed in any case.
     package func run(progress: (Progress) -> Void = { _ in }) throws(StorageError) -> BenchReport {
-        var report = BenchReport(plan: plan, contenders: contenders, machine: HostInfo.description(of: folder))
+        var report = BenchReport(plan: plan, contenders: contenders, machine: HostInfo.description(of: directory))
         var done = 0
         let total = plan.sizes.map { cells(size: $0).count }.reduce(0, +) * contenders.count * plan.rounds
         for size in plan.sizes {
@@ -75,7 +75,7 @@ package struct BenchRunner: Sendable {
         let first = round % contenders.count
         do throws(StorageError) {
             for contender in contenders[first...] + contenders[..<first] {
-                stores.append(try BenchStore(contender, in: folder, keys: keys, size: size))
+                stores.append(try BenchStore(contender, in: directory, keys: keys, size: size))
             }
             try body(stores)
         } catch {

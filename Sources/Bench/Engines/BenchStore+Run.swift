@@ -25,9 +25,9 @@ extension BenchStore {
             }
         case .mixed: return try mix(cell, plan)
         case .read:
-            return try readAtOnce(cell, plan) { loop, reader throws(StorageError) in try loop.reads(reader) }
+            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.reads(reader) }
         case .scan:
-            return try readAtOnce(cell, plan) { loop, reader throws(StorageError) in try loop.scans(reader) }
+            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.scans(reader) }
         }
     }
 
@@ -50,7 +50,7 @@ extension BenchStore {
         let start = BenchClock.now()
         try target.apply(batch)
         let elapsed = BenchClock.now() - start
-        result.processorSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+        result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
         result.seconds += Double(elapsed) / 1e9
         result.operations += batch.count
         // The caller of any operation waits for the whole batch.
@@ -74,7 +74,7 @@ extension BenchStore {
                 result.seconds += Double(elapsed) / 1e9
                 result.latency.record(elapsed)
             }
-            result.processorSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
             result.operations += share
             try apply(workload.puts(workload.choice(share)), &result)
         }
@@ -82,7 +82,7 @@ extension BenchStore {
     }
 
     /// Runs `body` on the cell's number of threads and adds up their results.
-    private func readAtOnce(
+    private func readConcurrently(
         _ cell: BenchCell, _ plan: BenchPlan,
         _ body: @escaping @Sendable (inout ReadLoop, any BenchReader) throws(StorageError) -> Void
     ) throws(StorageError) -> BenchResult {
@@ -97,7 +97,7 @@ extension BenchStore {
         var rate = 0.0
         for result in results {
             sum.operations += result.operations
-            sum.processorSeconds += result.processorSeconds
+            sum.cpuSeconds += result.cpuSeconds
             sum.latency.add(result.latency)
             rate += result.rate
         }
@@ -128,16 +128,16 @@ struct ReadLoop: Sendable {
         random = BenchRandom(seed: UInt64(seed + 1))
     }
 
-    private var goesOn: Bool { result.seconds < seconds && result.operations < operations }
+    private var shouldContinue: Bool { result.seconds < seconds && result.operations < operations }
 
     mutating func reads(_ reader: any BenchReader) throws(StorageError) {
-        while goesOn {
+        while shouldContinue {
             let count = min(ReadLoop.run, operations - result.operations)
             let worked = BenchClock.threadTime()
             let start = BenchClock.now()
             for _ in 0..<count { try read(reader) }
             let elapsed = BenchClock.now() - start
-            result.processorSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += count
             for _ in 0..<ReadLoop.singles {
@@ -164,7 +164,7 @@ struct ReadLoop: Sendable {
     }
 
     mutating func scans(_ reader: any BenchReader) throws(StorageError) {
-        while goesOn {
+        while shouldContinue {
             let index = random.below(keys.keys.count)
             let request = ScanRequest(
                 partition: keys.partitions[index], after: keys.keys[index], limit: BenchPlan.pageEntries)
@@ -172,7 +172,7 @@ struct ReadLoop: Sendable {
             let start = BenchClock.now()
             let found = try reader.scan(request)
             let elapsed = BenchClock.now() - start
-            result.processorSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += 1
             result.latency.record(elapsed)

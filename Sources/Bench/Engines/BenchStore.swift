@@ -6,8 +6,8 @@ final class BenchStore {
     let contender: BenchContender
     private let parent: String
     private let size: Int
-    private var folder: BenchFolder
-    private var hasFolder = true
+    private var directory: BenchDirectory
+    private var hasDirectory = true
     private var isOpen = true
     private(set) var target: any BenchTarget
     var workload: BenchWorkload
@@ -16,15 +16,15 @@ final class BenchStore {
         self.contender = contender
         self.parent = parent
         self.size = size
-        let folder = try BenchFolder(in: parent, name: contender.name)
+        let directory = try BenchDirectory(in: parent, name: contender.name)
         do throws(StorageError) {
-            target = try contender.open(folder.path)
+            target = try contender.open(directory.path)
         } catch {
             // The first error is the one to report.
-            do throws(StorageError) { try folder.remove() } catch {}
+            do throws(StorageError) { try directory.remove() } catch {}
             throw error
         }
-        self.folder = folder
+        self.directory = directory
         workload = BenchWorkload(keys: keys, values: .random(sizes: [size]))
     }
 
@@ -34,7 +34,7 @@ final class BenchStore {
         self.workload = workload
         parent = path + "/.."
         size = workload.values.longest
-        folder = BenchFolder(existing: path)
+        directory = BenchDirectory(existing: path)
         target = try contender.open(path)
     }
 
@@ -44,11 +44,11 @@ final class BenchStore {
     }
 
     /// Replaces the store with an empty one.
-    func startAnew() throws(StorageError) {
+    func replaceWithEmptyStore() throws(StorageError) {
         try discard()
-        folder = try BenchFolder(in: parent, name: contender.name)
-        hasFolder = true
-        target = try contender.open(folder.path)
+        directory = try BenchDirectory(in: parent, name: contender.name)
+        hasDirectory = true
+        target = try contender.open(directory.path)
         isOpen = true
         workload = BenchWorkload(keys: workload.keys, values: workload.values)
     }
@@ -71,16 +71,16 @@ final class BenchStore {
             isOpen = false
             do throws(StorageError) { try target.close() } catch { failure = error }
         }
-        if hasFolder {
-            hasFolder = false
-            do throws(StorageError) { try folder.remove() } catch { failure = failure ?? error }
+        if hasDirectory {
+            hasDirectory = false
+            do throws(StorageError) { try directory.remove() } catch { failure = failure ?? error }
         }
         if let failure { throw failure }
     }
 
     /// Measures one cell, and then verifies the store's content.
     func measure(_ cell: BenchCell, _ plan: BenchPlan, part: Int) throws(StorageError) -> BenchResult {
-        if cell.mix == .load { try startAnew() } else if cell.mix != .delete || part == 0 { try fill() }
+        if cell.mix == .load { try replaceWithEmptyStore() } else if cell.mix != .delete || part == 0 { try fill() }
         if cell.mix == .scan { try target.prepareScans() }
         let written = HostInfo.bytesWritten(below: parent)
         let memory = HostInfo.memory()
@@ -88,7 +88,7 @@ final class BenchStore {
         var result = try run(cell, plan, part: part)
         if cell.mix.writes {
             if let written, let now = HostInfo.bytesWritten(below: parent) { result.bytesWritten = now - written }
-            result.bytesOnDisk = try folder.allocatedBytes()
+            result.bytesOnDisk = try directory.allocatedBytes()
             result.storedKeys = workload.count - workload.missing.count
         }
         if let memory, let now = HostInfo.memory() {
@@ -108,7 +108,7 @@ final class BenchStore {
                 throw StorageError(
                     .damaged,
                     "\(contender.name) returned wrong data for key \(workload.keys.keys[index]) after \(work)",
-                    path: folder.path)
+                    path: directory.path)
             }
         }
     }

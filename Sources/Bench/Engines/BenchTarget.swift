@@ -40,45 +40,45 @@ package struct BenchContender: Sendable {
     /// A sentence for the report about the cost of a write and a read.
     package let summary: String
     /// Whether this is one of the program's backends, as opposed to a baseline.
-    package let isEngine: Bool
+    package let isBackend: Bool
     /// Opens the target in an empty directory with mode 0700, or in one that it filled before.
-    package let open: @Sendable (_ folder: String) throws(StorageError) -> any BenchTarget
+    package let open: @Sendable (_ directory: String) throws(StorageError) -> any BenchTarget
 
     package init(
-        name: String, baseline: String?, summary: String, isEngine: Bool = false,
-        open: @escaping @Sendable (_ folder: String) throws(StorageError) -> any BenchTarget
+        name: String, baseline: String?, summary: String, isBackend: Bool = false,
+        open: @escaping @Sendable (_ directory: String) throws(StorageError) -> any BenchTarget
     ) {
         self.name = name
         self.baseline = baseline
         self.summary = summary
-        self.isEngine = isEngine
+        self.isBackend = isBackend
         self.open = open
     }
 
     /// A backend as a node uses it: through `any StorageBackend`.
-    package init(engine factory: BackendFactory, baseline: String?) {
+    package init(backend factory: BackendFactory, baseline: String?) {
         self.init(
             name: factory.type, baseline: baseline, summary: "the backend (\(factory.summary)); verifies every read",
-            isEngine: true
-        ) { folder throws(StorageError) in
-            try EngineTarget(factory.open(BackendContext(path: folder, partitions: BenchKeys.partitions)))
+            isBackend: true
+        ) { directory throws(StorageError) in
+            try BackendTarget(factory.open(BackendContext(path: directory, partitions: BenchKeys.partitions)))
         }
     }
 }
 
 /// The target for a backend from the registry.
-final class EngineTarget: BenchTarget {
+final class BackendTarget: BenchTarget {
     private let backend: any StorageBackend
 
     init(_ backend: any StorageBackend) { self.backend = backend }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) { try backend.apply(batch) }
-    func reader() throws(StorageError) -> any BenchReader { EngineReader(backend) }
+    func reader() throws(StorageError) -> any BenchReader { BackendReader(backend) }
     func prepareScans() throws(StorageError) {}
     func close() throws(StorageError) { try backend.close() }
 }
 
-private final class EngineReader: BenchReader {
+private final class BackendReader: BenchReader {
     private let backend: any StorageBackend
 
     init(_ backend: any StorageBackend) { self.backend = backend }

@@ -11,7 +11,7 @@ struct CurvePlot {
     }
 
     let caption: String
-    let across: String
+    let horizontalLabel: String
     let curves: [Curve]
     /// The labelled ticks on the horizontal axis. If `nil`, only the two ends are labelled.
     let ticks: [(Double, String)]?
@@ -27,7 +27,7 @@ struct CurvePlot {
         guard let first = points.map(\.0).min(), let last = points.map(\.0).max(), let high = points.map(\.1).max(),
             let low = points.map(\.1).min(), high > 0
         else { return "" }
-        let marks = uprightMarks(low, high)
+        let marks = verticalTicks(low, high)
         guard let bottom = marks.first, let ceiling = marks.last else { return "" }
         let x = { (value: Double) in
             CurvePlot.left + (last > first ? (value - first) / (last - first) : 0.5) * CurvePlot.width
@@ -56,7 +56,7 @@ struct CurvePlot {
             text += " text-anchor=\"middle\">\(HTMLText.escape(name))</text>\n"
         }
         text += "<text x=\"\(Self.place(Self.left + Self.width / 2))\" y=\"\(Self.place(Self.top + Self.height + 36))\""
-        text += " text-anchor=\"middle\">\(HTMLText.escape(across))</text>\n"
+        text += " text-anchor=\"middle\">\(HTMLText.escape(horizontalLabel))</text>\n"
         for (number, curve) in curves.enumerated() {
             let colour = "var(--\(Self.colours[number % Self.colours.count]))"
             let line = curve.points.map { "\(Self.place(x($0.0))),\(Self.place(y($0.1)))" }.joined(separator: " ")
@@ -70,7 +70,7 @@ struct CurvePlot {
 
     /// The ticks of the vertical axis, which enclose the lowest and the highest value: powers of ten, or five equal
     /// steps from zero.
-    private func uprightMarks(_ low: Double, _ high: Double) -> [Double] {
+    private func verticalTicks(_ low: Double, _ high: Double) -> [Double] {
         if !isLogarithmic {
             var step = 1.0
             while step * 50 < high { step *= 10 }

@@ -88,35 +88,35 @@ struct EtcdDialect: LoadDialect {
         buffer.writeImmutableBuffer(body)
     }
 
-    func answer(
-        from buffer: inout ByteBuffer, to question: LoadQuestion
-    ) throws(LoadProtocolError) -> LoadAnswer? {
-        guard let answer = try HTTPAnswer.take(from: &buffer) else { return nil }
-        guard answer.status == 200 else { return LoadAnswer(outcome: .failed("status \(answer.status)")) }
-        if question.isChecked, let fault = fault(answer, question) { return LoadAnswer(outcome: .wrong(fault)) }
+    func parseResponse(
+        from buffer: inout ByteBuffer, to question: LoadRequestContext
+    ) throws(LoadProtocolError) -> LoadResponse? {
+        guard let response = try HTTPResponse.take(from: &buffer) else { return nil }
+        guard response.status == 200 else { return LoadResponse(outcome: .failed("status \(response.status)")) }
+        if question.isChecked, let fault = fault(response, question) { return LoadResponse(outcome: .wrong(fault)) }
         let finds = question.operation == .modify || (question.operation == .read && question.isChecked)
         if question.isConditional {
-            return LoadAnswer(outcome: answer.contains(#""succeeded":true"#) ? .done : .conflict)
+            return LoadResponse(outcome: response.contains(#""succeeded":true"#) ? .done : .conflict)
         }
-        if finds, !answer.contains(#""kvs":["#) { return LoadAnswer(outcome: .missing) }
-        guard question.operation == .modify else { return LoadAnswer(outcome: .done) }
-        guard let version = answer.text(after: #""mod_revision":""#) else {
-            return LoadAnswer(outcome: .wrong("a record without a revision"))
+        if finds, !response.contains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
+        guard question.operation == .modify else { return LoadResponse(outcome: .done) }
+        guard let version = response.text(after: #""mod_revision":""#) else {
+            return LoadResponse(outcome: .wrong("a record without a revision"))
         }
-        return LoadAnswer(outcome: .done, version: version)
+        return LoadResponse(outcome: .done, version: version)
     }
 
-    private func fault(_ answer: HTTPAnswer, _ question: LoadQuestion) -> String? {
+    private func fault(_ response: HTTPResponse, _ question: LoadRequestContext) -> String? {
         switch question.operation {
-        case .transact, .count: return answer.contains(#""succeeded":true"#) ? nil : "no transaction"
-        case .scan: return answer.contains(#""kvs":[{"#) ? nil : "a listing without keys"
-        case .update, .insert: return answer.contains(#""revision":""#) ? nil : "a write without a revision"
+        case .transact, .count: return response.contains(#""succeeded":true"#) ? nil : "no transaction"
+        case .scan: return response.contains(#""kvs":[{"#) ? nil : "a listing without keys"
+        case .update, .insert: return response.contains(#""revision":""#) ? nil : "a write without a revision"
         case .modify where question.isConditional:
-            return answer.contains(#""header":{"#) ? nil : "a transaction without a header"
+            return response.contains(#""header":{"#) ? nil : "a transaction without a header"
         case .read, .modify:
-            guard answer.contains(#""kvs":["#) else { return nil }
+            guard response.contains(#""kvs":["#) else { return nil }
             // etcd omits an empty value.
-            let digits = answer.text(after: #""value":""#) ?? []
+            let digits = response.text(after: #""value":""#) ?? []
             let length = digits.count / 4 * 3 - digits.reversed().prefix { $0 == UInt8(ascii: "=") }.count
             return length == valueBytes ? nil : "a value of \(length) bytes"
         }

@@ -89,36 +89,38 @@ struct KVDialect: LoadDialect {
         buffer.writeBytes(value)
     }
 
-    func answer(
-        from buffer: inout ByteBuffer, to question: LoadQuestion
-    ) throws(LoadProtocolError) -> LoadAnswer? {
+    func parseResponse(
+        from buffer: inout ByteBuffer, to question: LoadRequestContext
+    ) throws(LoadProtocolError) -> LoadResponse? {
         let wantsVersion = question.operation == .modify && !question.isConditional
-        guard let answer = try HTTPAnswer.take(from: &buffer, field: wantsVersion ? "etag" : nil) else { return nil }
-        switch answer.status {
+        guard let response = try HTTPResponse.take(from: &buffer, field: wantsVersion ? "etag" : nil) else {
+            return nil
+        }
+        switch response.status {
         case 200, 201:
-            if question.isChecked, let fault = fault(answer, question) { return LoadAnswer(outcome: .wrong(fault)) }
-            if wantsVersion, answer.field.isEmpty { return LoadAnswer(outcome: .wrong("a record without an ETag")) }
-            return LoadAnswer(outcome: .done, version: answer.field)
+            if question.isChecked, let fault = fault(response, question) { return LoadResponse(outcome: .wrong(fault)) }
+            if wantsVersion, response.field.isEmpty { return LoadResponse(outcome: .wrong("a record without an ETag")) }
+            return LoadResponse(outcome: .done, version: response.field)
         // For a write or a listing, 404 means that the server is not a kvstore node.
         case 404 where question.operation == .read || question.operation == .modify:
-            return LoadAnswer(outcome: .missing)
-        case 412: return LoadAnswer(outcome: .conflict)
-        default: return LoadAnswer(outcome: .failed("status \(answer.status)"))
+            return LoadResponse(outcome: .missing)
+        case 412: return LoadResponse(outcome: .conflict)
+        default: return LoadResponse(outcome: .failed("status \(response.status)"))
         }
     }
 
-    private func fault(_ answer: HTTPAnswer, _ question: LoadQuestion) -> String? {
+    private func fault(_ response: HTTPResponse, _ question: LoadRequestContext) -> String? {
         switch question.operation {
         case .scan:
-            guard answer.contains(#""keys":[{"#) else { return "a listing without keys" }
-            return answer.contains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
-        case .update, .insert: return answer.contains(#""acks":"#) ? nil : "a write without acknowledgements"
+            guard response.contains(#""keys":[{"#) else { return "a listing without keys" }
+            return response.contains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
+        case .update, .insert: return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .transact, .count:
-            return answer.contains(#"{"committed":true"#) && answer.contains(#""acks":"#) ? nil : "no transaction"
+            return response.contains(#"{"committed":true"#) && response.contains(#""acks":"#) ? nil : "no transaction"
         case .modify where question.isConditional:
-            return answer.contains(#""acks":"#) ? nil : "a write without acknowledgements"
+            return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .read, .modify:
-            guard let value = answer.text(after: #""value":""#) else { return "a record without a value" }
+            guard let value = response.text(after: #""value":""#) else { return "a record without a value" }
             return value.count == valueBytes ? nil : "a value of \(value.count) bytes"
         }
     }

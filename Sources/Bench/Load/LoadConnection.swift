@@ -7,7 +7,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     struct Pending {
-        var question: LoadQuestion
+        var question: LoadRequestContext
         var number: Int
         /// When it was due to be sent, in nanoseconds.
         var due: UInt64
@@ -33,7 +33,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     /// Sends an operation and reports its result to the worker. The connection must be free.
     func send(_ operation: LoadOperation, _ number: Int, due: UInt64, isChecked: Bool) {
         pending = Pending(
-            question: LoadQuestion(operation: operation, isChecked: isChecked), number: number, due: due,
+            question: LoadRequestContext(operation: operation, isChecked: isChecked), number: number, due: due,
             sent: BenchClock.now())
         output.clear()
         dialect.write(operation, number, into: &output, random: &worker.random)
@@ -48,7 +48,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     }
 
     /// Fails the current operation and closes the connection; nothing more is sent over it.
-    private func abandon(_ outcome: LoadAnswer.Outcome) {
+    private func abandon(_ outcome: LoadResponse.Outcome) {
         let channel = context
         context = nil
         end(outcome)
@@ -95,8 +95,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
             guard let question = pending?.question else {
                 throw LoadProtocolError("unsolicited response")
             }
-            guard let answer = try dialect.answer(from: &buffer, to: question) else {
-                guard buffer.readableBytes <= LoadLimits.longestAnswer else {
+            guard let response = try dialect.parseResponse(from: &buffer, to: question) else {
+                guard buffer.readableBytes <= LoadLimits.longestResponse else {
                     throw LoadProtocolError("response too long")
                 }
                 return
@@ -104,7 +104,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
             // The buffer must be empty before the next request, because leftover bytes would be mistaken for its
             // response.
             guard buffer.readableBytes == 0 else { throw LoadProtocolError("multiple responses to one request") }
-            goOn(answer)
+            handleResponse(response)
         } catch {
             buffer.clear()
             if pending == nil { worker.failed(LoadTally.wrong + error.description) }
@@ -112,19 +112,19 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         }
     }
 
-    private func goOn(_ answer: LoadAnswer) {
+    private func handleResponse(_ response: LoadResponse) {
         guard var waiting = pending, waiting.question.operation == .modify, !waiting.question.isConditional,
-            answer.outcome == .done
-        else { return end(answer.outcome) }
+            response.outcome == .done
+        else { return end(response.outcome) }
         waiting.question.isConditional = true
         waiting.sent = BenchClock.now()
         pending = waiting
         output.clear()
-        dialect.writeConditionally(waiting.number, version: answer.version, into: &output, random: &worker.random)
+        dialect.writeConditionally(waiting.number, version: response.version, into: &output, random: &worker.random)
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
-    private func end(_ outcome: LoadAnswer.Outcome) {
+    private func end(_ outcome: LoadResponse.Outcome) {
         guard let ended = pending else { return }
         pending = nil
         worker.ended(self, ended, outcome)

@@ -19,14 +19,14 @@ struct LoadCursor: Sendable {
 }
 
 /// The records that a server holds.
-struct LoadHoldings: Sendable {
+struct LoadServerRecords: Sendable {
     /// The server's ranges of slots; `nil` if every server serves every record.
     let slots: [ClosedRange<UInt16>]?
     let names: LoadNames
 
     func contains(_ number: Int) -> Bool {
         guard let slots else { return true }
-        let slot = LoadHoldings.slot(of: number, names)
+        let slot = LoadServerRecords.slot(of: number, names)
         return slots.contains { $0.contains(slot) }
     }
 

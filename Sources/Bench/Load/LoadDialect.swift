@@ -14,13 +14,13 @@ protocol LoadDialect: Sendable {
     /// Consumes a response from the front of the received bytes.
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
     /// - Throws: if the bytes are not a valid response in this protocol.
-    func answer(
-        from buffer: inout ByteBuffer, to question: LoadQuestion
-    ) throws(LoadProtocolError) -> LoadAnswer?
+    func parseResponse(
+        from buffer: inout ByteBuffer, to question: LoadRequestContext
+    ) throws(LoadProtocolError) -> LoadResponse?
 }
 
 /// The properties of a request that are needed to interpret its response.
-struct LoadQuestion {
+struct LoadRequestContext {
     var operation: LoadOperation
     /// Whether this is the write of a `modify`.
     var isConditional = false
@@ -28,7 +28,7 @@ struct LoadQuestion {
     var isChecked = false
 }
 
-struct LoadAnswer: Equatable {
+struct LoadResponse: Equatable {
     enum Outcome: Equatable {
         case done
         /// There is no such record.
@@ -51,7 +51,7 @@ enum LoadLimits {
     static let longestHead = 64 << 10
     static let longestBody = 64 << 20
     /// The longest response, including its headers and chunk framing.
-    static let longestAnswer = 2 * longestBody
+    static let longestResponse = 2 * longestBody
     /// The limit for a status line, a chunk length or an error.
     static let longestLine = 4 << 10
 }

@@ -24,9 +24,9 @@ extension LoadReport {
     private var ratePlot: String {
         let points = result.tally.seconds.enumerated().map { (Double($0.offset + 1), Double($0.element)) }
         return CurvePlot(
-            caption: "Operations per second", across: "seconds",
+            caption: "Operations per second", horizontalLabel: "seconds",
             curves: [CurvePlot.Curve(name: "all", points: points)], ticks: nil, isLogarithmic: false,
-            format: BenchFormat.figure
+            format: BenchFormat.metric
         ).svg
     }
 
@@ -46,8 +46,8 @@ extension LoadReport {
         }
         let ticks = [(0.3, "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9"), (4.0, "p99.99")]
         return CurvePlot(
-            caption: "Latency in milliseconds", across: "percentile", curves: curves,
-            ticks: ticks, isLogarithmic: true, format: BenchFormat.figure
+            caption: "Latency in milliseconds", horizontalLabel: "percentile", curves: curves,
+            ticks: ticks, isLogarithmic: true, format: BenchFormat.metric
         ).svg
     }
 

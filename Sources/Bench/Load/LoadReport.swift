@@ -31,10 +31,10 @@ package struct LoadReport {
         ]
         if let loading = result.loading {
             let rate = Double(loading.done) / max(result.loadingSeconds, 1e-9)
-            facts.append(("loaded", "\(loading.done) records, \(BenchFormat.figure(rate))/s"))
+            facts.append(("loaded", "\(loading.done) records, \(BenchFormat.metric(rate))/s"))
         }
         facts.append(
-            ("generator", "\(BenchFormat.figure(result.generatorMicroseconds)) µs of CPU time per operation"))
+            ("generator", "\(BenchFormat.metric(result.generatorMicroseconds)) µs of CPU time per operation"))
         if !Build.isOptimized { facts.append(("build", "unoptimized")) }
         return facts
     }
@@ -70,9 +70,9 @@ package struct LoadReport {
     private func row(_ name: String, _ latency: LatencyHistogram) -> [String] {
         // Responses that arrive after the end have a latency but don't count towards the rate.
         let share = Double(latency.count) / Double(max(1, tally.latency.count))
-        return [name, String(latency.count), BenchFormat.figure(result.perSecond * share)]
+        return [name, String(latency.count), BenchFormat.metric(result.perSecond * share)]
             + LoadResult.percentiles.map { percentile in
-                result.percentile(percentile.share, latency).map { BenchFormat.figure(Double($0) / 1e6) }
+                result.percentile(percentile.share, latency).map { BenchFormat.metric(Double($0) / 1e6) }
                     ?? (tally.neverSent > 0 ? "not sent" : "none")
             }
     }

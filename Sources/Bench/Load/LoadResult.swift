@@ -27,13 +27,13 @@ package struct LoadResult: Sendable {
     /// - Parameter latency: the latencies of the run, or of one kind of operation in it.
     /// - Returns: `nil` if the percentile falls among the operations that were never sent, or if `latency` is empty.
     func percentile(_ share: Double, _ latency: LatencyHistogram) -> UInt64? {
-        let answered = Double(latency.count)
+        let responded = Double(latency.count)
         guard latency.count > 0 else { return nil }
         // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed ones.
-        let all = answered * (1 + Double(tally.neverSent) / Double(tally.latency.count))
+        let all = responded * (1 + Double(tally.neverSent) / Double(tally.latency.count))
         let place = max(1, (share * all).rounded(.up))
         // Uses the midpoint between two ranks, so that rounding can't reach the next rank.
-        return place <= answered ? latency.percentile((place - 0.5) / answered) : nil
+        return place <= responded ? latency.percentile((place - 0.5) / responded) : nil
     }
 
     /// The generator's CPU time per operation, in microseconds.

@@ -31,7 +31,7 @@ package enum LoadRun {
             let dialects = plan.endpoints.map { EtcdDialect(plan, endpoint: $0) }
             return try await perform(plan, nil, progress) { dialects[$0] }
         case .redis:
-            let cluster = try await RedisCluster.look(plan.endpoints)
+            let cluster = try await RedisCluster.discover(plan.endpoints)
             var plan = plan
             plan.endpoints = cluster.map(\.endpoint)
             if !plan.problems.isEmpty {
@@ -48,12 +48,12 @@ package enum LoadRun {
     ) async throws -> LoadResult {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threads)
         let names = LoadNames(prefix: plan.prefix)
-        let holdings = plan.endpoints.indices.map { LoadHoldings(slots: slots?[$0], names: names) }
+        let holdings = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], names: names) }
         for (endpoint, holding) in zip(plan.endpoints, holdings)
         where !(0..<plan.records).contains(where: holding.contains) {
             throw LoadError("\(endpoint) holds none of the \(plan.records) record(s); use more records")
         }
-        let stop = LoadStop()
+        let stop = LoadStopFlag()
         let ranks = LoadChooser.ranks(plan.mix.distribution, records: plan.records)
         let workers = group.makeIterator().enumerated().map { place, loop in
             LoadWorker(

@@ -41,7 +41,7 @@ package struct LoadTally: Sendable {
     ///   - second: the time since the phase began; `nil` after its end.
     ///   - latency: in nanoseconds.
     mutating func record(
-        _ operation: LoadOperation, _ outcome: LoadAnswer.Outcome, latency: UInt64, second: Int?
+        _ operation: LoadOperation, _ outcome: LoadResponse.Outcome, latency: UInt64, second: Int?
     ) {
         switch outcome {
         case .failed(let name): return fail(name)

@@ -13,18 +13,18 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     let loop: any EventLoop
     var servers: Int { plan.endpoints.count }
     private let plan: LoadPlan
-    private let holdings: [LoadHoldings]
+    private let holdings: [LoadServerRecords]
     private let makeDialect: @Sendable (Int) -> Dialect
     private var chooser: LoadChooser
     var random: BenchRandom
-    private let stop: LoadStop
+    private let stop: LoadStopFlag
     private var connections: [LoadConnection<Dialect>] = []
     /// The connections that are waiting for an operation to become due, in an open loop.
-    private var idle = LoadIdle<Dialect>()
+    private var idle = IdleConnectionQueue<Dialect>()
     /// The number of operations in flight.
-    private var underWay = 0
+    private var inFlight = 0
     /// For each server, the time at which this worker lost its last connection to it; `nil` while it has one.
-    private var absences: [UInt64?]
+    private var disconnectedSince: [UInt64?]
     private var phase: LoadPhase?
     private var isClosing = false
     private var over: EventLoopPromise<LoadTally>?
@@ -42,14 +42,14 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     ///   - holdings: the records of each server.
     ///   - stop: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is set.
     init(
-        _ plan: LoadPlan, place: Int, loop: any EventLoop, holdings: [LoadHoldings], ranks: ZipfRanks?,
-        stop: LoadStop = LoadStop(), makeDialect: @escaping @Sendable (Int) -> Dialect
+        _ plan: LoadPlan, place: Int, loop: any EventLoop, holdings: [LoadServerRecords], ranks: ZipfRanks?,
+        stop: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
     ) {
         self.plan = plan
         self.loop = loop
         self.holdings = holdings
         self.stop = stop
-        absences = [UInt64?](repeating: nil, count: plan.endpoints.count)
+        disconnectedSince = [UInt64?](repeating: nil, count: plan.endpoints.count)
         self.makeDialect = makeDialect
         let seed = plan.seed &* 1_000_003 &+ UInt64(place)
         chooser = LoadChooser(
@@ -88,7 +88,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     func opened(_ connection: LoadConnection<Dialect>) {
         connections.append(connection)
-        absences[connection.server] = nil
+        disconnectedSince[connection.server] = nil
         if phase != nil { feed(connection) }
     }
 
@@ -96,7 +96,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         connections.removeAll { $0 === connection }
         idle.remove { $0 === connection }
         if !connections.contains(where: { $0.server == connection.server }) {
-            absences[connection.server] = BenchClock.now()
+            disconnectedSince[connection.server] = BenchClock.now()
         }
         reopen(connection.server)
     }
@@ -144,7 +144,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// fixed duration.
     private func giveUp(absentBefore time: UInt64) {
         guard phase?.kind == .loading, !stop.isSet else { return }
-        for (server, since) in absences.enumerated() where since.map({ $0 < time }) ?? false {
+        for (server, since) in disconnectedSince.enumerated() where since.map({ $0 < time }) ?? false {
             tally.fail("no connection to \(plan.endpoints[server]) for \(plan.timeoutSeconds) s")
             stop.set()
         }
@@ -152,11 +152,11 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     func ended(
         _ connection: LoadConnection<Dialect>, _ operation: LoadConnection<Dialect>.Pending,
-        _ outcome: LoadAnswer.Outcome
+        _ outcome: LoadResponse.Outcome
     ) {
         let now = BenchClock.now()
         let kind = operation.question.operation
-        underWay -= 1
+        inFlight -= 1
         tally.record(kind, outcome, latency: now - min(now, operation.due), second: phase?.second(now))
         if kind == .insert, outcome == .done, phase?.kind == .mix { inserted.append(operation.number) }
         if phase?.kind == .loading, outcome != .done { stop.set() }
@@ -224,7 +224,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
             }
         }
         tally.send(connection.server)
-        underWay += 1
+        inFlight += 1
         connection.send(operation, number, due: due, isChecked: phase.isChecked)
     }
 
@@ -233,7 +233,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     }
 
     private func finishIfOver(_ now: UInt64) {
-        guard let phase, let over, underWay == 0 else { return }
+        guard let phase, let over, inFlight == 0 else { return }
         switch phase.kind {
         case .loading: guard stop.isSet || loading.allSatisfy({ $0.next >= $0.end }) else { return }
         case .mix: guard now >= phase.end else { return }

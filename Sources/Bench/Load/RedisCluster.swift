@@ -9,11 +9,11 @@ struct RedisCluster: Equatable {
 
     /// Queries the endpoints in order, until one returns a valid slot map. Returns the masters that have slots, sorted
     /// by address.
-    static func look(_ endpoints: [LoadEndpoint]) async throws(LoadError) -> [RedisCluster] {
+    static func discover(_ endpoints: [LoadEndpoint]) async throws(LoadError) -> [RedisCluster] {
         var problems: [String] = []
         for endpoint in endpoints {
             do throws(LoadError) {
-                return try await look(endpoint)
+                return try await discover(endpoint)
             } catch {
                 problems.append(error.description)
             }
@@ -21,7 +21,7 @@ struct RedisCluster: Equatable {
         throw LoadError(problems.joined(separator: "; "))
     }
 
-    private static func look(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisCluster] {
+    private static func discover(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisCluster] {
         let cluster = parse(try await ask(endpoint))
         guard !cluster.isEmpty else {
             throw LoadError("\(endpoint) reports no slot assignments; check that it is part of a Redis cluster")
@@ -40,7 +40,7 @@ struct RedisCluster: Equatable {
             .connectTimeout(.seconds(5))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(RedisQuestion(answer: text))
+                    try channel.pipeline.syncOperations.addHandler(ClusterNodesHandler(response: text))
                 }
             }
         let channel: any Channel
@@ -85,15 +85,15 @@ struct RedisCluster: Equatable {
 }
 
 /// Sends `CLUSTER NODES` and collects the reply.
-private final class RedisQuestion: ChannelInboundHandler {
+private final class ClusterNodesHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private static let longestAnswer = 4 << 20
-    private let answer: EventLoopPromise<String>
+    private static let longestResponse = 4 << 20
+    private let response: EventLoopPromise<String>
     private var arrived = ByteBuffer()
 
-    init(answer: EventLoopPromise<String>) { self.answer = answer }
+    init(response: EventLoopPromise<String>) { self.response = response }
 
     func channelActive(context: ChannelHandlerContext) {
         context.writeAndFlush(
@@ -104,26 +104,26 @@ private final class RedisQuestion: ChannelInboundHandler {
         var buffer = unwrapInboundIn(data)
         arrived.writeBuffer(&buffer)
         do throws(LoadProtocolError) {
-            guard arrived.readableBytes <= RedisQuestion.longestAnswer else {
+            guard arrived.readableBytes <= ClusterNodesHandler.longestResponse else {
                 throw LoadProtocolError("the response to CLUSTER NODES is too long")
             }
             guard let (reply, length) = try RedisReply.read(arrived.readableBytesView) else { return }
             guard case .bulk(let count) = reply else {
                 throw LoadProtocolError("CLUSTER NODES returned \(reply)")
             }
-            answer.succeed(arrived.getString(at: arrived.readerIndex + length - count - 2, length: count) ?? "")
+            response.succeed(arrived.getString(at: arrived.readerIndex + length - count - 2, length: count) ?? "")
         } catch {
-            answer.fail(LoadError(error.description))
+            response.fail(LoadError(error.description))
         }
         context.close(promise: nil)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        answer.fail(LoadError("the Redis server closed the connection or did not respond within 5 s"))
+        response.fail(LoadError("the Redis server closed the connection or did not respond within 5 s"))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        answer.fail(error)
+        response.fail(error)
         context.close(promise: nil)
     }
 }

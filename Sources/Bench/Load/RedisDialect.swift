@@ -41,21 +41,21 @@ struct RedisDialect: LoadDialect {
         buffer.writeStaticString("\r\n")
     }
 
-    func answer(
-        from buffer: inout ByteBuffer, to question: LoadQuestion
-    ) throws(LoadProtocolError) -> LoadAnswer? {
+    func parseResponse(
+        from buffer: inout ByteBuffer, to question: LoadRequestContext
+    ) throws(LoadProtocolError) -> LoadResponse? {
         guard let (reply, length) = try RedisReply.read(buffer.readableBytesView) else { return nil }
         buffer.moveReaderIndex(forwardBy: length)
         switch reply {
         case .error(let text):
-            return LoadAnswer(outcome: .failed(String(text.prefix { $0 != " " })))
-        case .none: return LoadAnswer(outcome: question.operation == .read ? .missing : .wrong("no value"))
+            return LoadResponse(outcome: .failed(String(text.prefix { $0 != " " })))
+        case .none: return LoadResponse(outcome: question.operation == .read ? .missing : .wrong("no value"))
         case .bulk(let count):
             let isRight = question.operation == .read && (!question.isChecked || count == valueBytes)
-            return LoadAnswer(outcome: isRight ? .done : .wrong("a value of \(count) bytes"))
+            return LoadResponse(outcome: isRight ? .done : .wrong("a value of \(count) bytes"))
         case .simple(let text):
             let isRight = question.operation != .read && text == "OK"
-            return LoadAnswer(outcome: isRight ? .done : .wrong("\"\(text)\""))
+            return LoadResponse(outcome: isRight ? .done : .wrong("\"\(text)\""))
         }
     }
 }

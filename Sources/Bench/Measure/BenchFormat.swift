@@ -1,7 +1,7 @@
 /// Formats numbers for display.
 package enum BenchFormat {
     /// Rounds to three significant digits and separates thousands: 1234567 is "1,230,000".
-    package static func figure(_ value: Double) -> String {
+    package static func metric(_ value: Double) -> String {
         guard value.isFinite else { return "n/a" }
         let size = abs(value)
         if size >= 100 {
@@ -39,17 +39,17 @@ package enum BenchFormat {
     /// Formats a duration in the largest unit that fits.
     package static func duration(nanoseconds: Double) -> String {
         for (unit, size) in [("s", 1e9), ("ms", 1e6), ("µs", 1e3)] where nanoseconds >= size {
-            return figure(nanoseconds / size) + " " + unit
+            return metric(nanoseconds / size) + " " + unit
         }
-        return figure(nanoseconds) + " ns"
+        return metric(nanoseconds) + " ns"
     }
 
     package static func bytes(_ bytes: Double) -> String {
         for (unit, size) in [("GiB", 1024.0 * 1024 * 1024), ("MiB", 1024.0 * 1024), ("KiB", 1024.0)]
         where abs(bytes) >= size {
-            return figure(bytes / size) + " " + unit
+            return metric(bytes / size) + " " + unit
         }
-        return figure(bytes) + " B"
+        return metric(bytes) + " B"
     }
 
     package static func spread(_ spread: BenchSpread, _ format: (Double) -> String) -> String {

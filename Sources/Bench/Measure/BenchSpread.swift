@@ -5,8 +5,8 @@ package struct BenchSpread: Hashable, Sendable {
     package let highest: Double
 
     /// All fields are zero if there are no values.
-    package init(_ figures: [Double]) {
-        let sorted = figures.sorted()
+    package init(_ metrics: [Double]) {
+        let sorted = metrics.sorted()
         guard let first = sorted.first, let last = sorted.last else {
             median = 0
             lowest = 0

@@ -7,8 +7,8 @@ package enum HostInfo {
 
     /// The number of bytes that this process has written to disk; `nil` if the kernel doesn't count them, as for a
     /// directory on tmpfs.
-    package static func bytesWritten(below folder: String) -> UInt64? {
-        guard fileSystem(of: folder) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
+    package static func bytesWritten(below directory: String) -> UInt64? {
+        guard fileSystem(of: directory) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
         return field("write_bytes:", in: text)
     }
 
@@ -31,7 +31,7 @@ package enum HostInfo {
     }
 
     /// Names and values for the header of a report.
-    package static func description(of folder: String) -> [(String, String)] {
+    package static func description(of directory: String) -> [(String, String)] {
         var system = utsname()
         var result = [("processors", String(processors))]
         if uname(&system) == 0 {
@@ -45,14 +45,14 @@ package enum HostInfo {
         {
             result.insert(("processor", String(model.drop { $0 == " " })), at: 0)
         }
-        result.append(("file system", fileSystem(of: folder)))
+        result.append(("file system", fileSystem(of: directory)))
         if !Build.isOptimized { result.append(("build", "unoptimized")) }
         return result
     }
 
     /// The type of the file system that holds the directory, from the system's mount table.
-    package static func fileSystem(of folder: String) -> String {
-        guard let resolved = realpath(folder, nil) else { return "unknown" }
+    package static func fileSystem(of directory: String) -> String {
+        guard let resolved = realpath(directory, nil) else { return "unknown" }
         defer { free(resolved) }
         let path = String(cString: resolved)
         var best: (place: Substring, type: Substring) = ("", "unknown")

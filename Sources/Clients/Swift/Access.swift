@@ -36,7 +36,7 @@ public struct Access: Sendable {
     }
 
     /// Whether addresses without a scheme default to HTTPS.
-    var isForEncryption: Bool { token != nil || encryption != nil }
+    var defaultsToTLS: Bool { token != nil || encryption != nil }
 
     /// Whether the token is safe from eavesdropping in transit to this address.
     package func mayBeSent(to address: ServerAddress) -> Bool {

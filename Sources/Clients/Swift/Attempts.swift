@@ -42,7 +42,7 @@ package struct Attempts: Sendable {
             do throws(StoreError) {
                 return try await attempt(self)
             } catch {
-                guard error.isPassing else { throw error }
+                guard error.isRetryable else { throw error }
                 if await pause() { continue }
                 throw StoreError(
                     isWrite ? .notApplied : error.kind, error.message,
@@ -69,7 +69,7 @@ package struct Attempts: Sendable {
 
     /// Waits before another attempt, regardless of the time left.
     /// - Returns: whether the task is not cancelled.
-    mutating func pauseAnyway() async -> Bool { await Attempts.wait(takePause()) }
+    mutating func pauseIgnoringDeadline() async -> Bool { await Attempts.wait(takePause()) }
 
     /// Adds jitter, shortening the pause by up to half, so that clients that failed together don't retry together.
     private mutating func takePause() -> Duration {

@@ -68,7 +68,7 @@ package struct BatchRunner<Item: BatchPart> {
         var settled: Set<[UInt8]> = []
         for index in tried.reversed() {
             let key = Array(items[index].key.utf8)
-            if results[index].error?.isPassing == true, !settled.contains(key) {
+            if results[index].error?.isRetryable == true, !settled.contains(key) {
                 again.append(index)
             } else {
                 settled.insert(key)

@@ -22,7 +22,7 @@ struct CallQueue<Call: Sendable>: Sendable {
     var dueAt: Instant? { waiting.isEmpty ? nil : flights.first.map { $0.since + Self.patience } }
 
     /// Starts a request for a single call. Returns `nil` if the call should be queued instead.
-    mutating func startAlone(at now: Instant) -> UInt64? { waiting.isEmpty && hasRoom(at: now) ? start(at: now) : nil }
+    mutating func startAlone(at now: Instant) -> UInt64? { waiting.isEmpty && hasSpace(at: now) ? start(at: now) : nil }
 
     mutating func add(_ call: Call, bytes: Int) {
         waiting.append(call)
@@ -32,14 +32,14 @@ struct CallQueue<Call: Sendable>: Sendable {
     /// The calls to send now. Call it after each change, and at `dueAt`.
     mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
         let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
-        guard !waiting.isEmpty, hasRoom(at: now) || isFull else { return nil }
+        guard !waiting.isEmpty, hasSpace(at: now) || isFull else { return nil }
         waitingBytes = 0
         return (start(at: now), exchange(&waiting, with: []))
     }
 
     mutating func finish(_ id: UInt64) { flights.removeAll { $0.id == id } }
 
-    private mutating func hasRoom(at now: Instant) -> Bool {
+    private mutating func hasSpace(at now: Instant) -> Bool {
         flights.removeAll { now >= $0.since + Self.patience }
         return flights.count < Self.maximumFlights
     }

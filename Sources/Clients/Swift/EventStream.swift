@@ -3,7 +3,7 @@ internal import NIOCore
 
 /// Server-sent events as they arrive. It supports one reader, and the connection closes when it is released.
 package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
-    package typealias Failure = Silence
+    package typealias Failure = TransportFailure
 
     private var body: HTTPClientResponse.Body.AsyncIterator
     private var parser = EventParser()
@@ -14,8 +14,8 @@ package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
     package func makeAsyncIterator() -> EventStream { self }
 
     /// - Returns: `nil` when the server has ended the stream.
-    /// - Throws: `Silence` if the connection failed, or the data is not one of this store's event streams.
-    package mutating func next() async throws(Silence) -> EventParser.Event? {
+    /// - Throws: `TransportFailure` if the connection failed, or the data is not one of this store's event streams.
+    package mutating func next() async throws(TransportFailure) -> EventParser.Event? {
         do {
             while events.isEmpty {
                 guard let part = try await body.next() else { return nil }
@@ -25,7 +25,7 @@ package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
                 events = found[...]
             }
         } catch {
-            throw Silence(error)
+            throw TransportFailure(error)
         }
         return events.popFirst()
     }

@@ -17,8 +17,10 @@ extension HTTPConnection {
         return try await call(request, &attempts) { reply throws(StoreError) in
             let documents = try reply.document(BatchResultsDocument.self).results
             let results = zip(items, documents).compactMap { item, document in item.result(document) }
-            guard results.count == items.count, documents.count == items.count else { throw reply.isForeign() }
-            if let error = results.compactMap(\.error).first(where: \.isPassing) { report(error, at: reply.address) }
+            guard results.count == items.count, documents.count == items.count else {
+                throw reply.foreignResponseError()
+            }
+            if let error = results.compactMap(\.error).first(where: \.isRetryable) { report(error, at: reply.address) }
             return results
         }
     }
@@ -39,11 +41,13 @@ extension HTTPConnection {
             headers: [("content-type", Reply.jsonType)], body: try Request.json(document),
             isWrite: (branches.then + branches.otherwise).contains { $0.isWrite })
         return try await call(request) { reply throws(StoreError) in
-            let answer = try reply.document(TransactedDocument.self)
-            let items = answer.committed ? branches.then : branches.otherwise
-            let results = zip(items, answer.results).compactMap { item, document in item.result(document) }
-            guard results.count == items.count, answer.results.count == items.count else { throw reply.isForeign() }
-            return TransactionResult(isCommitted: answer.committed, results: results)
+            let response = try reply.document(TransactionResultDocument.self)
+            let items = response.committed ? branches.then : branches.otherwise
+            let results = zip(items, response.results).compactMap { item, document in item.result(document) }
+            guard results.count == items.count, response.results.count == items.count else {
+                throw reply.foreignResponseError()
+            }
+            return TransactionResult(isCommitted: response.committed, results: results)
         }
     }
 }

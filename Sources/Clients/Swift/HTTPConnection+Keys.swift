@@ -11,7 +11,7 @@ extension HTTPConnection {
             try reply.unlessAbsent { () throws(StoreError) in
                 try reply.expect(200, type: Reply.rawType)
                 return Entry(
-                    key: key, value: reply.answer.body, version: try reply.version(), expiresAt: try reply.expiry())
+                    key: key, value: reply.response.body, version: try reply.version(), expiresAt: try reply.expiry())
             }
         }
     }
@@ -56,7 +56,9 @@ extension HTTPConnection {
             body: Array("{\(fields)}".utf8), isWrite: true)
         request.operation = .increment(key, by: amount, ttl: ttl)
         return try await call(request, combined: \.number) { reply throws(StoreError) in
-            guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else { throw reply.isForeign() }
+            guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else {
+                throw reply.foreignResponseError()
+            }
             return sum
         }
     }
@@ -84,7 +86,7 @@ extension HTTPConnection {
                 let document = try reply.document(TTLDocument.self)
                 // `Duration` traps on huge numbers.
                 guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
-                    throw reply.isForeign()
+                    throw reply.foreignResponseError()
                 }
                 return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
             }

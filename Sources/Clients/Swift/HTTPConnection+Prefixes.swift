@@ -16,7 +16,7 @@ extension HTTPConnection {
                 prefixes: document.prefixes, cursor: document.nextCursor, missingPartitions: document.incomplete.count)
             // A page that makes no progress would lead to an endless listing.
             guard !listing.values || page.entries.count == page.keys.count, page.cursor != cursor else {
-                throw reply.isForeign()
+                throw reply.foreignResponseError()
             }
             return page
         }
@@ -34,7 +34,9 @@ extension HTTPConnection {
             let page = try await call(request) { reply throws(StoreError) in
                 let page = try reply.document(CountDocument.self)
                 // Only a delete can make progress without moving the cursor.
-                guard page.nextCursor != current || first.isWrite && page.count > 0 else { throw reply.isForeign() }
+                guard page.nextCursor != current || first.isWrite && page.count > 0 else {
+                    throw reply.foreignResponseError()
+                }
                 return page
             }
             total += Int(page.count)

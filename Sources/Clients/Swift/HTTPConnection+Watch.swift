@@ -11,9 +11,9 @@ extension HTTPConnection {
         let address = server.address
         var query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
         if let heartbeat { query.append(("heartbeat", String(heartbeat))) }
-        let answer: Transport.EventAnswer
-        do throws(Silence) {
-            answer = try await transport.events(
+        let response: Transport.EventResponse
+        do throws(TransportFailure) {
+            response = try await transport.events(
                 Request(.get, "/watch", query, isTimed: false).target(within: attempts.left), from: address,
                 headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
                 within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
@@ -22,11 +22,11 @@ extension HTTPConnection {
             report(failure, at: address)
             throw failure
         }
-        switch answer {
+        switch response {
         case .events(let events): return HTTPWatchSource(events: events)
-        case .answer(let answer):
-            let reply = Reply(answer: answer, address: address, isWrite: false)
-            let error = answer.status >= 400 ? reply.failure() : reply.isForeign()
+        case .response(let response):
+            let reply = Reply(response: response, address: address, isWrite: false)
+            let error = response.status >= 400 ? reply.failure() : reply.foreignResponseError()
             report(error, at: address)
             throw error
         }
@@ -37,7 +37,7 @@ private struct HTTPWatchSource: WatchSource {
     var events: EventStream
 
     mutating func next() async throws(StoreError) -> WatchItem? {
-        do throws(Silence) {
+        do throws(TransportFailure) {
             guard let event = try await events.next() else { return nil }
             if let kind = Change.Kind(rawValue: event.name) { return .change(kind) { Change(event) } }
             if event.name == "reset" { return .reset(position: event.id) }

@@ -118,23 +118,23 @@ struct HTTPConnection: StoreConnection {
     ) async throws(StoreError) -> Result {
         let limit = attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
         do throws(StoreError) {
-            let answer: ServerAnswer
-            do throws(Silence) {
+            let response: ServerResponse
+            do throws(TransportFailure) {
                 // Only the server may end a write early, because only it knows whether the write was applied.
-                answer = try await transport.send(
+                response = try await transport.send(
                     request.method, request.target(within: limit), to: server.address,
                     headers: request.headers + server.headers, body: request.body,
                     within: request.isWrite ? attempts.left : limit)
             } catch {
                 throw StoreError(error, from: server.address, isWrite: request.isWrite)
             }
-            let leader = answer.header("kv-leader")
+            let leader = response.header("kv-leader")
             directory.update {
-                if answer.status < 500, answer.isOfNode { $0.worked(server.address, .now) }
+                if response.status < 500, response.isFromNode { $0.worked(server.address, .now) }
                 if let key = request.key, !leader.isEmpty { $0.heard(key, ledBy: leader) }
             }
-            let reply = Reply(answer: answer, address: server.address, isWrite: request.isWrite)
-            if answer.status >= 400 {
+            let reply = Reply(response: response, address: server.address, isWrite: request.isWrite)
+            if response.status >= 400 {
                 let failure = reply.failure()
                 // Only the caller can interpret a missing value.
                 guard failure.code == Reply.absent else { throw failure }
@@ -156,7 +156,7 @@ struct HTTPConnection: StoreConnection {
 
 extension StoreError {
     /// The error of a call whose request got no response.
-    init(_ silence: Silence, from address: ServerAddress, isWrite: Bool) {
+    init(_ silence: TransportFailure, from address: ServerAddress, isWrite: Bool) {
         let message = "no response from \(address): \(silence.reason)"
         if silence.isUntrusted {
             self.init(.notThisStore, message + "; pass the path of the cluster's ca.crt as the authority")

@@ -23,43 +23,43 @@ struct Probe: Sendable {
     /// - Returns: whether the server is a controller.
     private func identify(_ client: HTTPConnection) async throws(StoreError) -> Bool {
         let reply = try await get("/map", client)
-        if reply.answer.status >= 400 {
+        if reply.response.status >= 400 {
             let error = reply.failure()
-            guard error.code == "unknown_path", reply.answer.isOfNode else { throw error }
-            client.directory.update { $0.topology.take(node: reply.answer.header("kv-served-by"), at: address) }
+            guard error.code == "unknown_path", reply.response.isFromNode else { throw error }
+            client.directory.update { $0.topology.take(node: reply.response.header("kv-served-by"), at: address) }
             return false
         }
         let map = try reply.document(MapDocument.self)
         guard client.directory.update({ $0.topology.take(map, from: address, access: client.transport.access) }) else {
-            throw reply.isForeign()
+            throw reply.foreignResponseError()
         }
         return true
     }
 
     private func checkHealth(_ client: HTTPConnection) async throws(StoreError) {
         let reply = try await get("/health", client)
-        let health = ServerHealth(reply.answer.body)
+        let health = ServerHealth(reply.response.body)
         // Older releases ignore the request header, so the response must confirm the ID.
         if let requiredID, health?.clusterID != requiredID {
             throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongCluster)
         }
         guard let health else {
             // A proxy may expose only some routes.
-            if reply.answer.status < 500 { return }
+            if reply.response.status < 500 { return }
             throw reply.failure()
         }
-        guard reply.answer.status == 200, !health.isInMinority else {
+        guard reply.response.status == 200, !health.isInMinority else {
             throw StoreError(.unavailable, "\(address) is not ready or has lost its peers", code: "not_ready")
         }
     }
 
     private func get(_ path: String, _ client: HTTPConnection) async throws(StoreError) -> Reply {
-        do throws(Silence) {
-            let answer = try await client.transport.send(
+        do throws(TransportFailure) {
+            let response = try await client.transport.send(
                 .get, path, to: address,
                 headers: Transport.headers(clusterID: requiredID) + [(ServerHealth.probeHeader, "true")],
                 within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
-            return Reply(answer: answer, address: address, isWrite: false)
+            return Reply(response: response, address: address, isWrite: false)
         } catch {
             throw StoreError(error, from: address, isWrite: false)
         }

@@ -10,7 +10,7 @@ struct Reply {
     /// The number of characters of a server's message that are kept in the error.
     private static let longestDetail = 1_000
 
-    let answer: ServerAnswer
+    let response: ServerResponse
     let address: ServerAddress
     let isWrite: Bool
 
@@ -19,10 +19,10 @@ struct Reply {
     func expect(_ status: Int, type: String? = nil) throws(StoreError) {
         // A body without a length ends when the connection closes, so it may be truncated.
         let isWhole =
-            status == 204 || !answer.header("content-length").isEmpty || !answer.header("transfer-encoding").isEmpty
-        guard answer.status == status, answer.header("content-encoding").isEmpty, isWhole,
-            type == nil || mediaType == type, status != 204 || answer.isOfNode
-        else { throw isForeign() }
+            status == 204 || !response.header("content-length").isEmpty || !response.header("transfer-encoding").isEmpty
+        guard response.status == status, response.header("content-encoding").isEmpty, isWhole,
+            type == nil || mediaType == type, status != 204 || response.isFromNode
+        else { throw foreignResponseError() }
     }
 
     /// Decodes the JSON of a successful response.
@@ -33,33 +33,33 @@ struct Reply {
 
     /// The result of a write to `key`.
     func written(_ key: String) throws(StoreError) -> (version: Version, value: String?) {
-        try expect(answer.status == 201 ? 201 : 200, type: Reply.jsonType)
-        let document = try decode(WrittenDocument.self)
+        try expect(response.status == 201 ? 201 : 200, type: Reply.jsonType)
+        let document = try decode(WriteResultDocument.self)
         let version = try version()
         guard document.key.utf8.elementsEqual(key.utf8), Version(document.version) == version else {
-            throw isForeign()
+            throw foreignResponseError()
         }
         return (version, document.value)
     }
 
     /// The version in the `ETag`.
     func version() throws(StoreError) -> Version {
-        let tag = answer.header("etag")
+        let tag = response.header("etag")
         guard tag.count > 2, tag.hasPrefix("\""), tag.hasSuffix("\""), let version = Version(tag.dropFirst().dropLast())
-        else { throw isForeign() }
+        else { throw foreignResponseError() }
         return version
     }
 
     func expiry() throws(StoreError) -> UInt64? {
-        let text = answer.header("kv-expires-at")
+        let text = response.header("kv-expires-at")
         if text.isEmpty { return nil }
-        guard let time = UInt64(text) else { throw isForeign() }
+        guard let time = UInt64(text) else { throw foreignResponseError() }
         return time
     }
 
     /// The result of `read` for a successful response, or `nil` if the key has no value.
     func unlessAbsent<Result>(_ read: () throws(StoreError) -> Result) throws(StoreError) -> Result? {
-        guard answer.status >= 400 else { return try read() }
+        guard response.status >= 400 else { return try read() }
         let error = failure()
         if error.code == Reply.absent { return nil }
         throw error
@@ -72,12 +72,12 @@ struct Reply {
 
     /// The error for a response with status 400 or higher.
     func failure() -> StoreError {
-        guard mediaType == "application/problem+json" else { return isForeign() }
+        guard mediaType == "application/problem+json" else { return foreignResponseError() }
         do {
             let problem = try decode(ProblemDocument.self)
-            guard problem.status == answer.status else { return isForeign() }
-            let version = answer.header("etag").isEmpty ? nil : try version()
-            return Reply.failure(problem, isWrite: isWrite, version: version) ?? isForeign()
+            guard problem.status == response.status else { return foreignResponseError() }
+            let version = response.header("etag").isEmpty ? nil : try version()
+            return Reply.failure(problem, isWrite: isWrite, version: version) ?? foreignResponseError()
         } catch {
             return error
         }
@@ -98,28 +98,28 @@ struct Reply {
     static let cutOff = "batch_answer_full"
 
     /// The error for a response that another service wrote or altered. A write may still have reached the store.
-    func isForeign() -> StoreError {
+    func foreignResponseError() -> StoreError {
         let message =
             """
-            the response from \(address) (status \(answer.status)) is not from a kv server; check the URL and \
+            the response from \(address) (status \(response.status)) is not from a kv server; check the URL and \
             any proxies
             """
-        guard answer.status >= 500 else {
+        guard response.status >= 500 else {
             return StoreError(.notThisStore, message, mayHaveHappened: isWrite)
         }
         return StoreError(isWrite ? .outcomeUnknown : .unavailable, message)
     }
 
     private var mediaType: String {
-        let type = answer.header("content-type").prefix { $0 != ";" }
+        let type = response.header("content-type").prefix { $0 != ";" }
         return type.trimmingWhitespace().lowercased()
     }
 
     private func decode<Document: Decodable>(_ type: Document.Type) throws(StoreError) -> Document {
         do {
-            return try JSONDecoder().decode(type, from: Data(answer.body))
+            return try JSONDecoder().decode(type, from: Data(response.body))
         } catch {
-            throw isForeign()
+            throw foreignResponseError()
         }
     }
 }

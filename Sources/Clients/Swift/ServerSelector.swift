@@ -165,5 +165,5 @@ struct ServerSelector: Sendable {
 
 extension StoreError {
     /// Whether a server of the right cluster reported a temporary problem.
-    fileprivate var isDegradation: Bool { isPassing && !code.isEmpty && code != Reply.wrongCluster }
+    fileprivate var isDegradation: Bool { isRetryable && !code.isEmpty && code != Reply.wrongCluster }
 }

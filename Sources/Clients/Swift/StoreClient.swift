@@ -26,7 +26,7 @@ public struct StoreClient: Sendable {
     public let timeout: Duration
 
     let connection: any StoreConnection
-    private(set) var turns = UpdateTurns()
+    private(set) var turns = UpdateSerializer()
 
     /// Creates a client without connecting. The first call requests the cluster map from all addresses.
     /// - Parameters:
@@ -52,7 +52,7 @@ public struct StoreClient: Sendable {
         guard !addresses.isEmpty else { throw StoreError(.invalid, "at least one address is required") }
         var given: [ServerAddress] = []
         for text in addresses {
-            let address = try ServerAddress(text, isEncrypted: access.isForEncryption)
+            let address = try ServerAddress(text, isEncrypted: access.defaultsToTLS)
             guard access.mayBeSent(to: address) else {
                 throw StoreError(.invalid, "cannot send the token to \(address) in clear text; use https://")
             }

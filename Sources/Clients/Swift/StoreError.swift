@@ -50,7 +50,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Whether the request had no effect, and may succeed if it is retried soon.
-    var isPassing: Bool { (kind == .notApplied || kind == .unavailable) && !isCancelled }
+    var isRetryable: Bool { (kind == .notApplied || kind == .unavailable) && !isCancelled }
 
     /// Whether there is no result because the task was cancelled.
     public var isCancelled: Bool { code == StoreError.cancelled }

@@ -39,9 +39,9 @@ final class StreamedBatch: Sendable {
             body += call.json
         }
         body += "]}".utf8
-        let answer: ServerAnswer
+        let response: ServerResponse
         do {
-            answer = try await transport.send(
+            response = try await transport.send(
                 .post, Request(.post, "/batch", [("stream", "true")]).target(within: limit), to: address,
                 headers: headers + [("content-type", Reply.jsonType)], body: body, within: wait
             ) { self.takeLines(from: &$0) }
@@ -49,35 +49,35 @@ final class StreamedBatch: Sendable {
             for call in calls { call.deliver(.failure(StoreError(error, from: address, isWrite: call.isWrite))) }
             return .useless
         }
-        return finish(with: answer)
+        return finish(with: response)
     }
 
-    private func finish(with answer: ServerAnswer) -> Verdict {
-        let reply = Reply(answer: answer, address: address, isWrite: calls.first?.isWrite ?? false)
-        let error: StoreError = answer.status >= 400 ? reply.failure() : reply.isForeign()
+    private func finish(with response: ServerResponse) -> Verdict {
+        let reply = Reply(response: response, address: address, isWrite: calls.first?.isWrite ?? false)
+        let error: StoreError = response.status >= 400 ? reply.failure() : reply.foreignResponseError()
         // The store rejects a whole batch for one invalid or forbidden operation, and applies none of it.
-        let isRejected: Bool = 400..<500 ~= answer.status && !error.mayHaveHappened && !error.code.isEmpty
+        let isRejected: Bool = 400..<500 ~= response.status && !error.mayHaveHappened && !error.code.isEmpty
         for call in calls { call.deliver(isRejected ? .alone(nil) : .failure(error)) }
         let (bytes, isMalformed) = progress.locked { $0 }
         // The store would have given each call the same temporary error, unless it lacked memory for the batch.
-        let isTemporary: Bool = error.isPassing && !["", "overloaded"].contains(error.code)
-        if answer.status >= 500, isTemporary, !calls.isEmpty { return .worked }
-        if answer.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }
-        guard Self.isStream(answer), bytes > 0, !isMalformed else { return .unsupported }
+        let isTemporary: Bool = error.isRetryable && !["", "overloaded"].contains(error.code)
+        if response.status >= 500, isTemporary, !calls.isEmpty { return .worked }
+        if response.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }
+        guard Self.isStream(response), bytes > 0, !isMalformed else { return .unsupported }
         return bytes > Self.largeResponseBytes ? .useless : .worked
     }
 
-    private static func isStream(_ answer: ServerAnswer) -> Bool {
-        answer.status == 200 && answer.isOfNode && answer.header("content-type") == mediaType
-            && answer.header("content-encoding").isEmpty
+    private static func isStream(_ response: ServerResponse) -> Bool {
+        response.status == 200 && response.isFromNode && response.header("content-type") == mediaType
+            && response.header("content-encoding").isEmpty
     }
 
     /// Removes the complete lines from the body, and delivers their results.
-    private func takeLines(from answer: inout ServerAnswer) {
-        guard Self.isStream(answer), !progress.locked({ $0.isMalformed }) else { return }
-        let server: String = answer.header("kv-served-by")
+    private func takeLines(from response: inout ServerResponse) {
+        guard Self.isStream(response), !progress.locked({ $0.isMalformed }) else { return }
+        let server: String = response.header("kv-served-by")
         var start: Int = 0
-        answer.body.withUnsafeBytes { bytes in
+        response.body.withUnsafeBytes { bytes in
             while let end = bytes[start...].firstIndex(of: UInt8(ascii: "\n")) {
                 let results: [StreamedResult]? = StreamedResult.list(in: .init(rebasing: bytes[start..<end]))
                 let isValid: Bool = results?.allSatisfy { deliver($0, from: server) } ?? false
@@ -86,7 +86,7 @@ final class StreamedBatch: Sendable {
                 guard isValid else { return }
             }
         }
-        answer.body.removeFirst(start)
+        response.body.removeFirst(start)
     }
 
     /// Returns `false` for a result that does not belong to any of the calls.

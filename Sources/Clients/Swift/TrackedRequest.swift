@@ -5,7 +5,7 @@ internal import NIOHTTP1
 internal import Synchronization
 
 extension HTTPClient {
-    /// Sends a request once and collects the response, up to `Transport.maximumAnswerLength`.
+    /// Sends a request once and collects the response, up to `Transport.maximumResponseLength`.
     ///
     /// The error alone does not show whether a request was sent: a reset or an unreachable host can occur before or
     /// after. Only the delegate API of the HTTP client reports that.
@@ -15,8 +15,8 @@ extension HTTPClient {
     /// - Parameter lastStart: when the request is withdrawn if it has no connection yet. Connecting continues.
     package func sendOnce(
         _ request: HTTPClient.Request, startingBy lastStart: NIODeadline? = nil, until deadline: NIODeadline,
-        onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
-    ) async throws(Silence) -> ServerAnswer {
+        onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
+    ) async throws(TransportFailure) -> ServerResponse {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
@@ -34,7 +34,7 @@ extension HTTPClient {
                 task.cancel()
             }
         } catch {
-            var silence = Silence(error)
+            var silence = TransportFailure(error)
             // A deadline or a cancellation can overtake the report that the request was sent. Other errors cannot.
             if !silence.isLate, !silence.isCancelled { silence.isUnsent = !tracker.isSent.load(ordering: .acquiring) }
             throw silence
@@ -45,7 +45,7 @@ extension HTTPClient {
     /// was withheld.
     package func stream(
         _ request: HTTPClientRequest, body: ByteBuffer, until deadline: NIODeadline
-    ) async throws(Silence) -> HTTPClientResponse {
+    ) async throws(TransportFailure) -> HTTPClientResponse {
         let pending = PendingBody(body)
         var request = request
         request.body = .stream(
@@ -53,7 +53,7 @@ extension HTTPClient {
         do {
             return try await execute(request, deadline: deadline)
         } catch {
-            var silence = Silence(error)
+            var silence = TransportFailure(error)
             silence.isUnsent = pending.take() != nil
             throw silence
         }
@@ -70,32 +70,32 @@ private final class PendingBody: Sendable {
 }
 
 private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
-    typealias Response = ServerAnswer
+    typealias Response = ServerResponse
 
     let isSent = Atomic(false)
-    private let answer = Mutex(ServerAnswer(status: 0, body: [], headers: [:]))
-    private let onLines: (@Sendable (inout ServerAnswer) -> Void)?
+    private let response = Mutex(ServerResponse(status: 0, body: [], headers: [:]))
+    private let onLines: (@Sendable (inout ServerResponse) -> Void)?
 
-    init(onLines: (@Sendable (inout ServerAnswer) -> Void)?) { self.onLines = onLines }
+    init(onLines: (@Sendable (inout ServerResponse) -> Void)?) { self.onLines = onLines }
 
-    func didSendRequestHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPRequestHead) {
+    func didSendRequestHead(task: HTTPClient.Task<ServerResponse>, _ head: HTTPRequestHead) {
         isSent.store(true, ordering: .releasing)
     }
 
-    func didReceiveHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPResponseHead) -> EventLoopFuture<Void> {
-        answer.locked { $0 = ServerAnswer(status: Int(head.status.code), body: [], headers: head.headers) }
+    func didReceiveHead(task: HTTPClient.Task<ServerResponse>, _ head: HTTPResponseHead) -> EventLoopFuture<Void> {
+        response.locked { $0 = ServerResponse(status: Int(head.status.code), body: [], headers: head.headers) }
         return task.eventLoop.makeSucceededVoidFuture()
     }
 
-    func didReceiveBodyPart(task: HTTPClient.Task<ServerAnswer>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
-        let length = answer.locked { answer in
-            answer.body.append(contentsOf: buffer.readableBytesView)
-            if let onLines, buffer.readableBytesView.contains(UInt8(ascii: "\n")) { onLines(&answer) }
-            return answer.body.count
+    func didReceiveBodyPart(task: HTTPClient.Task<ServerResponse>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
+        let length = response.locked { response in
+            response.body.append(contentsOf: buffer.readableBytesView)
+            if let onLines, buffer.readableBytesView.contains(UInt8(ascii: "\n")) { onLines(&response) }
+            return response.body.count
         }
-        guard length > Transport.maximumAnswerLength else { return task.eventLoop.makeSucceededVoidFuture() }
-        return task.eventLoop.makeFailedFuture(NIOTooManyBytesError(maxBytes: Transport.maximumAnswerLength))
+        guard length > Transport.maximumResponseLength else { return task.eventLoop.makeSucceededVoidFuture() }
+        return task.eventLoop.makeFailedFuture(NIOTooManyBytesError(maxBytes: Transport.maximumResponseLength))
     }
 
-    func didFinishRequest(task: HTTPClient.Task<ServerAnswer>) throws -> ServerAnswer { answer.locked { $0 } }
+    func didFinishRequest(task: HTTPClient.Task<ServerResponse>) throws -> ServerResponse { response.locked { $0 } }
 }

@@ -9,7 +9,7 @@ internal import NIOSSL
 /// connections close when the last reference is released.
 package final class Transport: Sendable {
     /// Fits the largest value that a cluster can allow, as base64, with the surrounding JSON.
-    package static let maximumAnswerLength = 100 << 20
+    package static let maximumResponseLength = 100 << 20
     /// The longest time that a request waits for a connection. A running server accepts one immediately, even if it is
     /// far away, so after this time another server is the better choice.
     private static let connecting: Duration = .seconds(2)
@@ -35,20 +35,20 @@ package final class Transport: Sendable {
     ///   - target: the path and query, already escaped.
     ///   - limit: the timeout for the whole exchange.
     ///   - onLines: called whenever a line of the body is complete. It may remove the bytes it has read from the body.
-    /// - Throws: `Silence` if there was no complete response.
+    /// - Throws: `TransportFailure` if there was no complete response.
     package func send(
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
-        body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
-    ) async throws(Silence) -> ServerAnswer {
+        body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
+    ) async throws(TransportFailure) -> ServerResponse {
         let deadline: NIODeadline = .now() + TimeAmount(limit)
-        return try await verifying { tls throws(Silence) in
+        return try await verifying { tls throws(TransportFailure) in
             let request: HTTPClient.Request
             do {
                 request = try HTTPClient.Request(
                     url: address.url + target, method: HTTPMethod(rawValue: method.rawValue), headers: fields(headers),
                     body: body.map { .byteBuffer(ByteBuffer(bytes: $0)) }, tlsConfiguration: tls)
             } catch {
-                throw Silence(error)
+                throw TransportFailure(error)
             }
             // Stop waiting for a connection before the deadline, so that a write is known to be unsent.
             let lastStart: NIODeadline = min(.now() + TimeAmount(Self.connecting), deadline - TimeAmount(limit / 4))
@@ -60,8 +60,8 @@ package final class Transport: Sendable {
     /// Retries a request whose handshake failed, if the CA file has changed since. Such a request was never sent.
     /// - Parameter request: receives the TLS settings, or `nil` to use those of the pools.
     private func verifying<Value>(
-        _ request: (TLSConfiguration?) async throws(Silence) -> Value
-    ) async throws(Silence) -> Value {
+        _ request: (TLSConfiguration?) async throws(TransportFailure) -> Value
+    ) async throws(TransportFailure) -> Value {
         guard let file = access.authority else { return try await request(nil) }
         let trust: AuthorityFile.Trust = file.trust()
         do {
@@ -90,31 +90,31 @@ package final class Transport: Sendable {
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
         heartbeatSeconds: Int? = nil, progress: Bool = false, within limit: Duration
-    ) async throws(Silence) -> EventAnswer {
+    ) async throws(TransportFailure) -> EventResponse {
         var headers = headers + [("accept", progress ? "text/event-stream;progress=true" : "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = fields(headers)
         let client: HTTPClient = pools.client(for: address, heartbeatSeconds: heartbeatSeconds ?? 1)
         let deadline: NIODeadline = .now() + TimeAmount(limit)
-        return try await verifying { tls throws(Silence) in
+        return try await verifying { tls throws(TransportFailure) in
             request.tlsConfiguration = tls
             do {
                 let response = try await client.execute(request, deadline: deadline)
                 let type = response.headers.first(name: "content-type") ?? ""
                 guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
-                    return .answer(try await Transport.whole(response))
+                    return .response(try await Transport.whole(response))
                 }
                 return .events(EventStream(response.body))
             } catch {
-                throw Silence(error)
+                throw TransportFailure(error)
             }
         }
     }
 
-    package enum EventAnswer {
+    package enum EventResponse {
         case events(EventStream)
-        case answer(ServerAnswer)
+        case response(ServerResponse)
     }
 
     private func fields(_ headers: [(String, String)]) -> HTTPHeaders {
@@ -123,9 +123,9 @@ package final class Transport: Sendable {
         return fields
     }
 
-    private static func whole(_ response: HTTPClientResponse) async throws -> ServerAnswer {
-        let body = try await response.body.collect(upTo: Transport.maximumAnswerLength)
-        return ServerAnswer(
+    private static func whole(_ response: HTTPClientResponse) async throws -> ServerResponse {
+        let body = try await response.body.collect(upTo: Transport.maximumResponseLength)
+        return ServerResponse(
             status: Int(response.status.code), body: Array(body.readableBytesView), headers: response.headers)
     }
 }

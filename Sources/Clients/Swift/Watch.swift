@@ -148,13 +148,13 @@ public final class Watch: AsyncSequence, Sendable {
                         if let news = try convert(event) { return news }
                     }
                     events = nil  // The server is shutting down.
-                    _ = await attempts.pauseAnyway()
+                    _ = await attempts.pauseIgnoringDeadline()
                 } catch {
                     events = nil
                     if Task.isCancelled { return nil }
-                    guard error.isPassing else { throw error }
-                    let goesOn = hasBegun ? await attempts.pauseAnyway() : await attempts.pause()
-                    guard goesOn || Task.isCancelled else { throw error }
+                    guard error.isRetryable else { throw error }
+                    let shouldRetry = hasBegun ? await attempts.pauseIgnoringDeadline() : await attempts.pause()
+                    guard shouldRetry || Task.isCancelled else { throw error }
                 }
             }
             return nil

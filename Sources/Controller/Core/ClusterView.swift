@@ -26,7 +26,7 @@ struct ClusterView {
     /// The time at which each missing link between live nodes was first noticed.
     let missingLinks: [PeerLink: Int]
     /// Present in the view of a `Standby`.
-    let vantage: Vantage?
+    let standbyContext: StandbyContext?
 
     // MARK: Nodes and partitions
 

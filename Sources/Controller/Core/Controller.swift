@@ -85,7 +85,7 @@ public actor Controller {
 
     /// Stops the ticks of `run`. Call it when the process begins to shut down, so that nodes that can no longer reach
     /// it are not counted as failed.
-    public func stopJudging() { isStopping = true }
+    public func stopFailureDetection() { isStopping = true }
 
     /// Performs the periodic work: detects failed nodes, creates the first map, plans and publishes moves, and stores
     /// pending changes. Blocks on the backend when there is something to store.
@@ -279,7 +279,7 @@ public actor Controller {
     package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
 
     /// Why the node cannot restart with a wiped data directory; `nil` if it can. O(partitions).
-    package func obstacle(toSparing name: String) -> String? { core.obstacle(toSparing: name) }
+    package func obstacle(toWiping name: String) -> String? { core.obstacle(toWiping: name) }
 
     /// For tests; see `ControllerCore.checkInvariants`.
     package func checkInvariants() -> [String] { core.checkInvariants() }

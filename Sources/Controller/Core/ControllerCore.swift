@@ -22,7 +22,7 @@ package final class ControllerCore {
     private var distributor: TokenDistributor
     private var scheduler: MoveScheduler
     private var tracker: WorkTracker
-    private var verdictMemory: VerdictMemory
+    private var healthHistory: HealthHistory
     private var handovers = Handovers()
     private var outages = OutageMonitor()
     private var policyWarnings = PolicyWarnings()
@@ -59,7 +59,7 @@ package final class ControllerCore {
         losses = LossMonitor(store: store)
         scheduler = MoveScheduler(settings: settings, store: store)
         tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
-        verdictMemory = VerdictMemory(settings, map: store.clusterMap, now: clock.monotonic())
+        healthHistory = HealthHistory(settings, map: store.clusterMap, now: clock.monotonic())
         guard let map = store.clusterMap else {
             store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
             return
@@ -121,7 +121,7 @@ package final class ControllerCore {
             followUp(now: now)
         }
         let view = monitor.view
-        if let reason = handovers.farewell(to: heartbeat, view) {
+        if let reason = handovers.shutdownRejection(to: heartbeat, view) {
             return HeartbeatReply(verdict: .refused, reason: reason, cluster: cluster, node: heartbeat.node)
         }
         let isMoving = clusterMap?.partitions.contains { $0.isJoint } ?? false
@@ -159,7 +159,7 @@ package final class ControllerCore {
         let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
         // An outdated map does not show which keys are available.
         if !store.isReadOnly { outages.step(health, now: now, events: store.events) }
-        verdictMemory.step(view, leaders: leaders, health: health, now: now)
+        healthHistory.step(view, leaders: leaders, health: health, now: now)
     }
 
     package func flush() { store.flush() }
@@ -174,7 +174,7 @@ package final class ControllerCore {
         guard let input = plannerInput(now: now) else { return }
         systemChanges.planMove(input)
         let steps = scheduler.planMoves(input)
-        tracker.followWork(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
+        tracker.recordSteps(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
     }
 
     /// Finishes completed tasks and reports the progress of the remaining ones.
@@ -183,7 +183,7 @@ package final class ControllerCore {
         tracker.endRepairs(map, now: now)
         tracker.endRebalance(map, now: now) { scheduler.isIdle(plannerInput(now: now)) }
         drains.endDrains(map, now: now, onRemoval: gatekeeper.forget)
-        tracker.tellProgress(map, waiting: scheduler.waiting, now: now)
+        tracker.logProgress(map, waiting: scheduler.waiting, now: now)
         tracker.prune(map, now: now)
     }
 
@@ -202,7 +202,7 @@ package final class ControllerCore {
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
         // Removing the node would stop the contact through which the other continuation of the cluster learns of this
         // one.
-        guard !view.isAwaited(name) || !gatekeeper.intruders.divergedNames(view).contains(name) else {
+        guard !view.isAwaited(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,
                 "Cannot remove \(name): it is running, and has continued the cluster apart from this controller. "
@@ -260,9 +260,9 @@ package final class ControllerCore {
     func note(hostNotes notes: [String]) { host.notes = notes }
     func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
 
-    func note(_ vantage: Vantage) {
-        monitor.vantage = vantage
-        monitor.exempt(vantage.running)
+    func note(_ standbyContext: StandbyContext) {
+        monitor.standbyContext = standbyContext
+        monitor.exempt(standbyContext.running)
     }
 
     func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
@@ -286,7 +286,7 @@ package final class ControllerCore {
         losses = LossMonitor(store: store)
         scheduler = MoveScheduler(settings: view.settings, store: store)
         tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
-        verdictMemory = VerdictMemory(view.settings, map: clusterMap, now: now)
+        healthHistory = HealthHistory(view.settings, map: clusterMap, now: now)
         return document
     }
 
@@ -302,7 +302,8 @@ package final class ControllerCore {
         let report = HealthReport(
             view: view, wall: clock.wall(), changes: plannedChanges, assessment: assessment,
             admission: gatekeeper.admission,
-            bootstrap: gatekeeper.bootstrap, intruders: gatekeeper.intruders, recovery: gatekeeper.recovery,
+            bootstrap: gatekeeper.bootstrap, foreignProcesses: gatekeeper.foreignProcesses,
+            recovery: gatekeeper.recovery,
             alarm: losses.alarm, shortage: scheduler.shortage,
             clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
@@ -319,7 +320,7 @@ package final class ControllerCore {
         EventsDocument(events: store.events.eventLog.page(after: after, limit: min(limit, EventLog.capacity)))
     }
 
-    package func obstacle(toSparing name: String) -> String? {
+    package func obstacle(toWiping name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
             // The health status does not show this while the cluster is degraded.
@@ -331,11 +332,11 @@ package final class ControllerCore {
     }
 
     private var plannedChanges: PlannedChanges {
-        PlannedChanges(view: view, verdictMemory: verdictMemory, rejections: gatekeeper.admission.rejections)
+        PlannedChanges(view: view, healthHistory: healthHistory, rejections: gatekeeper.admission.rejections)
     }
 
     func partitions() -> PartitionsDocument {
-        guard view.vantage != nil else { return partitions(Assessment(view, plannedChanges)) }
+        guard view.standbyContext != nil else { return partitions(Assessment(view, plannedChanges)) }
         let state: StateDocument = snapshot()
         return PartitionsDocument(summary: state.health.partitions, work: state.work, partitions: state.partitions)
     }
@@ -355,7 +356,7 @@ package final class ControllerCore {
 
     func reachableNodes() -> [NodeEndpoint] {
         guard !isRetired else { return view.orderedMembers.map { NodeEndpoint(name: $0.name, address: $0.address) } }
-        return RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingStrangers(view)
+        return RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingForeignNodes(view)
     }
 
     func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {

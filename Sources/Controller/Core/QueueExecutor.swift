@@ -4,7 +4,7 @@ import Synchronization
 /// Runs an actor on a dispatch queue, so that its blocking calls don't hold up the threads that all tasks share.
 final class QueueExecutor: SerialExecutor {
     /// The time after which the sender of a heartbeat has timed out.
-    static let patienceMilliseconds: UInt64 = 2_000
+    static let stallMilliseconds: UInt64 = 2_000
 
     private let queue: DispatchQueue
     /// When the current job began, in nanoseconds; 0 between jobs.
@@ -17,7 +17,7 @@ final class QueueExecutor: SerialExecutor {
     /// Whether the current job has taken so long that nothing should wait for it.
     var isStalled: Bool {
         let since: UInt64 = busySince.load(ordering: .relaxed)
-        return since > 0 && DispatchTime.now().uptimeNanoseconds >= since + Self.patienceMilliseconds * 1_000_000
+        return since > 0 && DispatchTime.now().uptimeNanoseconds >= since + Self.stallMilliseconds * 1_000_000
     }
 
     func enqueue(_ job: consuming ExecutorJob) {

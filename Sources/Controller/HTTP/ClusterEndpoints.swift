@@ -13,7 +13,7 @@ struct ClusterEndpoints {
     let service: any ControllerService
 
     func health(_ request: RequestContext) async throws -> Response {
-        var health: HealthDocument = try await service.promptly { await $0.health() }
+        var health: HealthDocument = try await service.readWithoutBlocking { await $0.health() }
         if case .relayed(let origin) = ForwardingMark(request),
             await service.members().contains(where: { $0.name == origin })
         {
@@ -33,12 +33,12 @@ struct ClusterEndpoints {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["key"])
         guard let key = query.bytes("key") else {
-            return try JSON.response(await service.promptly { try await $0.map() })
+            return try JSON.response(await service.readWithoutBlocking { try await $0.map() })
         }
         guard let text = String(validating: key, as: UTF8.self) else {
             throw Problem.badRequest("bad_key", KeyError.notUTF8.description)
         }
-        return try JSON.response(await service.promptly { try await $0.map(key: text) })
+        return try JSON.response(await service.readWithoutBlocking { try await $0.map(key: text) })
     }
 
     func history(_ request: RequestContext) async throws -> Response {

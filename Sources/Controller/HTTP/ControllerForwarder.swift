@@ -15,7 +15,7 @@ struct ControllerForwarder: Sendable {
     private static let pollInterval = Duration.milliseconds(50)
     /// These must respond within seconds, even if the controller accepts connections and then hangs.
     private static let statusPaths: Set<String> = ["/health", "/nodes", "/partitions"]
-    private static let statusPatience = Duration.milliseconds(1_500)
+    private static let statusTimeout = Duration.milliseconds(1_500)
     private static let maximumRelays: Int = 3
 
     private struct ControllerMoved: Error {}
@@ -23,13 +23,13 @@ struct ControllerForwarder: Sendable {
     let service: any ControllerService
     let passThrough: PassThrough
 
-    func forwarding(_ route: Route) -> Route { route.answering { try await respond($0, $1) } }
+    func forwarding(_ route: Route) -> Route { route.responding { try await respond($0, $1) } }
 
     private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
         if let response = try await probe(request, local) { return response }
         let mark: ForwardingMark? = ForwardingMark(request)
         let deadline =
-            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusPatience)
+            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusTimeout)
         while true {
             let location = await service.location()
             if location == .here {
@@ -118,7 +118,7 @@ struct ControllerForwarder: Sendable {
             return nil
         }
         let call: NodeCall = try await call(request, location, .relay(origin))
-        let deadline = ContinuousClock.now + Self.statusPatience
+        let deadline = ContinuousClock.now + Self.statusTimeout
         let addresses: [String] = peers.map(\.address).filter { location != .at($0) }.shuffled()
         for address in addresses.prefix(Self.maximumRelays) where ContinuousClock.now < deadline {
             let response: Response? = try await send(call, to: address, until: deadline)

@@ -10,7 +10,7 @@ extension Routes {
     /// The routes of a controller: its own, and those that it forwards to nodes.
     init(_ service: any ControllerService, _ passThrough: PassThrough, _ streams: StateStreams) {
         let operating = RequiredAccess.reading(orChanging: .admin)
-        func passedOn(
+        func forwardedRoute(
             _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
             access: RequiredAccess = .reading(orChanging: .write), inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
@@ -19,22 +19,25 @@ extension Routes {
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let forwarder = ControllerForwarder(service: service, passThrough: passThrough)
         let routes: [Route] = [
-            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single, inputs: RouteInputs.keys),
-            passedOn("/count", .scan), passedOn("/ttl/*", .single, inputs: RouteInputs.ttl),
-            passedOn("/replicas", .single), passedOn("/session", .single, inputs: [.post: .body]),
-            passedOn("/backup", .single), passedOn("/backup/page", .single),
-            passedOn("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
-            passedOn("/restore/floor", .single, inputs: [.post: []]),
+            forwardedRoute("/kv/*", .single, inputs: RouteInputs.key),
+            forwardedRoute("/keys", .single, inputs: RouteInputs.keys),
+            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .single, inputs: RouteInputs.ttl),
+            forwardedRoute("/replicas", .single), forwardedRoute("/session", .single, inputs: [.post: .body]),
+            forwardedRoute("/backup", .single), forwardedRoute("/backup/page", .single),
+            forwardedRoute("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
+            forwardedRoute("/restore/floor", .single, inputs: [.post: []]),
             // Nodes check the permissions for each operation.
-            passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
-            passedOn("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),
+            forwardedRoute("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
+            forwardedRoute("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),
             Route(
                 "/internal/heartbeat", label: "heartbeat", access: .process, inputs: [.post: .body],
                 respond: nodes.heartbeat),
             .get("/health", label: "state", respond: cluster.health),
-            .get("/nodes", label: "state") { _ in try JSON.response(await service.promptly { await $0.nodes() }) },
+            .get("/nodes", label: "state") { _ in
+                try JSON.response(await service.readWithoutBlocking { await $0.nodes() })
+            },
             .get("/partitions", label: "state") { _ in
-                try JSON.response(await service.promptly { try await $0.partitions() })
+                try JSON.response(await service.readWithoutBlocking { try await $0.partitions() })
             },
             Route(
                 "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
@@ -68,7 +71,7 @@ extension Routes {
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
             Route("/history", label: "state", access: operating, respond: cluster.history),
-            passedOn("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
+            forwardedRoute("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
             forwarder.forwarding(
                 Route(
                     "/events", label: "streams", access: operating, inputs: [.get: .lastEventID],
@@ -77,7 +80,8 @@ extension Routes {
                 Route(
                     "/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state
                 )),
-            Route("/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond),
+            Route(
+                "/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond),
             Route(
                 "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
                 respond: DescribeEndpoint.respond),
@@ -88,12 +92,14 @@ extension Routes {
                 "/bootstrap", label: "other", access: .admin, inputs: [.post: []],
                 respond: EnrollmentEndpoints(service: service).bootstrap),
             .get("/metrics") { request in
-                let health = await service.location() == .here ? try await service.promptly { await $0.health() } : nil
-                return ControllerFigures.response(health, request.metrics)
+                let health =
+                    await service.location() == .here
+                    ? try await service.readWithoutBlocking { await $0.health() } : nil
+                return ControllerMetrics.response(health, request.metrics)
             },
         ]
         let rest = Route(
-            "/*", label: "other", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond)
+            "/*", label: "other", access: operating, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond)
         let located = routes.map { $0.label == "state" ? forwarder.forwarding($0) : $0 }
         self.init(located.map(\.withProblems), otherwise: rest.withProblems)
     }
@@ -110,7 +116,7 @@ extension Route {
 
     /// The same route, with errors of the controller converted to problem documents.
     fileprivate var withProblems: Route {
-        answering { request, respond in
+        responding { request, respond in
             do { return try await respond(request) } catch let error as ControllerError { throw Problem(error) }
         }
     }
@@ -130,7 +136,7 @@ extension Problem {
 }
 
 /// The controller's `/metrics`.
-enum ControllerFigures {
+enum ControllerMetrics {
     /// - Parameter health: `nil` unless this is the active controller, so that the cluster is reported only once.
     static func response(_ health: HealthDocument?, _ metrics: RequestMetrics) -> Response {
         var text = PrometheusText()

@@ -42,7 +42,7 @@ package protocol ControllerService: Sendable {
     /// Nodes that are up, with the addresses of their HTTP servers.
     func reachableNodes() async -> [NodeEndpoint]
     /// Why the node cannot restart with a wiped data directory; `nil` if it can.
-    func obstacle(toSparing name: String) async -> String?
+    func obstacle(toWiping name: String) async -> String?
 
     /// The recent client traffic of one node, or of all nodes.
     func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument
@@ -97,7 +97,7 @@ extension ControllerService {
     }
 
     /// Reads from the controller, or from its standby if it is blocked.
-    func promptly<Value: Sendable>(_ read: @escaping @Sendable (any ControllerService) async throws -> Value)
+    func readWithoutBlocking<Value: Sendable>(_ read: @escaping @Sendable (any ControllerService) async throws -> Value)
         async throws -> Value
     {
         guard let standby else { return try await read(self) }

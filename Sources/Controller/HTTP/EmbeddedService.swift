@@ -158,9 +158,9 @@ package struct EmbeddedService: ControllerService {
     }
 
     /// A node must never discard its data on the basis of a standby's view.
-    package func obstacle(toSparing name: String) async -> String? {
+    package func obstacle(toWiping name: String) async -> String? {
         guard let active = await controller.active() else { return "no controller is active" }
-        return await active.obstacle(toSparing: name)
+        return await active.obstacle(toWiping: name)
     }
 
     // MARK: Joining and tokens

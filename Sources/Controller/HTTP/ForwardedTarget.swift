@@ -7,7 +7,7 @@ struct ForwardedTarget {
     let node: String?
     /// The client's timeout for the operation.
     let timeout: Duration
-    private(set) var asksForStream: Bool = false
+    private(set) var requestsStream: Bool = false
     /// The path and query, without `node`. A local read keeps that parameter, so that the receiver can check that it is
     /// the intended node.
     let uri: String
@@ -29,7 +29,7 @@ struct ForwardedTarget {
             case "node" where selectsNode && node == nil && !text.isEmpty:
                 node = text
                 continue
-            case "stream": asksForStream = true
+            case "stream": requestsStream = true
             case "consistency": isLocal = text == "local"
             case "timeout": milliseconds = min(max(Int(text) ?? milliseconds, 0), 60_000)
             default: break

@@ -37,7 +37,7 @@ struct NodeCall: Sendable {
         let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
         isRead = method == .get || method == .head || operations?.hasOthers == false
         hasGets = operations?.hasGets == true
-        streamsResults = operations != nil && target.asksForStream
+        streamsResults = operations != nil && target.requestsStream
         uri = target.uri
         self.body = body
         client = request.streamClient

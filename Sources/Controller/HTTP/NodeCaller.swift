@@ -19,12 +19,12 @@ struct NodeCaller: Sendable {
     /// has received the error that advises checking the status.
     private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
 
-    struct Answer: Sendable {
+    struct NodeResponse: Sendable {
         var response: Response
         /// Whether the node rejected the call for a reason that may not apply to other nodes.
-        var isOwnLimit = false
+        var isNodeLocalFailure = false
         /// Whether the node is starting or stopping and did not apply the write.
-        var isDismissal = false
+        var isNotReadyRejection = false
     }
 
     /// Streams use separate connections, because they are long-lived and must not occupy the connections of other
@@ -58,39 +58,39 @@ struct NodeCaller: Sendable {
         for client in [client, streamClient, changeClient] + writeClients { try await client.shutdown() }
     }
 
-    func send(_ call: NodeCall, to node: NodeEndpoint) async throws -> Answer {
+    func send(_ call: NodeCall, to node: NodeEndpoint) async throws -> NodeResponse {
         let client = call.isStream ? streamClient : client
         var request = call.request(to: node, scheme)
         request.tlsConfiguration = certificates?.renewedClient
-        let answer =
+        let upstream =
             call.isRead
             ? try await client.execute(request, deadline: call.deadline) : try await write(request, call)
         var headers = HTTPFields()
         headers.reserveCapacity(16)
         for name in NodeCaller.keptFields {
-            if let value = answer.headers.first(name: name.rawName) {
+            if let value = upstream.headers.first(name: name.rawName) {
                 headers.append(HTTPField(name: name, value: value))
             }
         }
-        let status = HTTPResponse.Status(code: Int(answer.status.code), reasonPhrase: answer.status.reasonPhrase)
-        let length = answer.headers.first(name: "content-length").flatMap { Int($0) }
+        let status = HTTPResponse.Status(code: Int(upstream.status.code), reasonPhrase: upstream.status.reasonPhrase)
+        let length = upstream.headers.first(name: "content-length").flatMap { Int($0) }
         if call.method == .head {
             if let length { headers.append(HTTPField(name: .contentLength, value: String(length))) }
-            return Answer(response: Response(status: status, headers: headers))
+            return NodeResponse(response: Response(status: status, headers: headers))
         }
         if let length, length <= NodeCaller.collectedLength {
-            let body = try await answer.body.collect(upTo: NodeCaller.collectedLength)
-            return Answer(
+            let body = try await upstream.body.collect(upTo: NodeCaller.collectedLength)
+            return NodeResponse(
                 response: Response(status: status, headers: headers, body: ResponseBody(byteBuffer: body)),
-                isOwnLimit: status == .serviceUnavailable && NodeCaller.isOwnLimit(body),
-                isDismissal: status == .serviceUnavailable && NodeCaller.isDismissal(body))
+                isNodeLocalFailure: status == .serviceUnavailable && NodeCaller.isNodeLocalFailure(body),
+                isNotReadyRejection: status == .serviceUnavailable && NodeCaller.isNotReadyRejection(body))
         }
-        if call.isStream, status == .ok { return Answer(response: try watch(answer, headers, for: call)) }
-        return Answer(
+        if call.isStream, status == .ok { return NodeResponse(response: try watch(upstream, headers, for: call)) }
+        return NodeResponse(
             response: Response(
                 status: status, headers: headers,
                 body: ResponseBody(contentLength: length) { writer in
-                    for try await part in answer.body { try await writer.write(part) }
+                    for try await part in upstream.body { try await writer.write(part) }
                     try await writer.finish(nil)
                 }))
     }
@@ -101,14 +101,14 @@ struct NodeCaller: Sendable {
         if call.hasGets || call.streamsResults {
             return try await client.stream(request, body: call.body, until: call.deadline)
         }
-        let answer = try await client.sendOnce(
+        let upstream = try await client.sendOnce(
             HTTPClient.Request(
                 url: request.url, method: request.method, headers: request.headers,
                 body: request.body == nil ? nil : .byteBuffer(call.body), tlsConfiguration: request.tlsConfiguration),
             until: call.deadline)
         return HTTPClientResponse(
-            status: .init(statusCode: answer.status), headers: answer.headers,
-            body: .bytes(ByteBuffer(bytes: answer.body)))
+            status: .init(statusCode: upstream.status), headers: upstream.headers,
+            body: .bytes(ByteBuffer(bytes: upstream.body)))
     }
 
     private var nearestWriteClient: HTTPClient {
@@ -116,20 +116,22 @@ struct NodeCaller: Sendable {
         return writeClients.first { $0.eventLoopGroup === loop } ?? changeClient
     }
 
-    private static func isDismissal(_ body: ByteBuffer) -> Bool {
+    private static func isNotReadyRejection(_ body: ByteBuffer) -> Bool {
         let problem = ProblemDocument(Array(body.readableBytesView))
         return problem?.code == "not_ready" && problem?.outcome == "not_applied"
     }
 
-    private static func isOwnLimit(_ body: ByteBuffer) -> Bool {
+    private static func isNodeLocalFailure(_ body: ByteBuffer) -> Bool {
         let ownLimits = ["overloaded", "too_many_streams", "not_ready", "no_map", "storage_failed"]
         return ProblemDocument(Array(body.readableBytesView))?.code.map(ownLimits.contains) ?? false
     }
 
     /// Relays an unbounded stream, which can be idle for up to a minute.
-    private func watch(_ answer: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
+    private func watch(_ upstream: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
         var response = try streams.stream(for: call.client) { [streams] writer in
-            try await StreamRelay.copy(answer.body, to: &writer) { await call.isObsolete?() == true || streams.isOver }
+            try await StreamRelay.copy(upstream.body, to: &writer) {
+                await call.isObsolete?() == true || streams.isOver
+            }
         }
         for field in headers { response.headers[field.name] = field.value }
         return response
@@ -149,7 +151,7 @@ enum CallFailure {
     case late
 
     init(_ error: any Error) {
-        let silence = error as? Silence ?? Silence(error)
+        let silence = error as? TransportFailure ?? TransportFailure(error)
         self = silence.isUnsent ? .notSent : silence.isLate || silence.isCancelled ? .late : .broken
     }
 }

@@ -28,10 +28,10 @@ struct NodeEndpoints {
                 return try accepted("remove", name)
             }
             try request.allow(.get, .head, .delete)
-            return try JSON.response(await service.promptly { try await $0.node(name) })
+            return try JSON.response(await service.readWithoutBlocking { try await $0.node(name) })
         case (2, "dispensable"):
             try request.allow(.get, .head)
-            return try JSON.response(DispensableDocument(obstacle: await service.obstacle(toSparing: name)))
+            return try JSON.response(DispensableDocument(obstacle: await service.obstacle(toWiping: name)))
         case (2, "drain"):
             try request.allow(.post)
             if try query.boolean("plan") ?? false { return try JSON.response(await service.drainPlan(name)) }

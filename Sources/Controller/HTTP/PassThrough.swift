@@ -22,10 +22,10 @@ final class PassThrough: Sendable {
     private let service: any ControllerService
     private let caller: NodeCaller
     private let bodyLimits: ValueLimits
-    private let doubts = NodeDoubts()
+    private let slowNodes = SlowNodes()
     /// Streams are long-lived, so they have a separate round-robin counter that spreads them evenly over the nodes.
-    private let turn = Turns()
-    private let streamTurn = Turns()
+    private let turn = RoundRobinCounter()
+    private let streamTurn = RoundRobinCounter()
 
     init(service: any ControllerService, caller: NodeCaller, bodyLimits: ValueLimits) {
         self.service = service
@@ -43,7 +43,7 @@ final class PassThrough: Sendable {
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
         let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
-        if !call.isRead, call.hasGets, !request.lease.hasRoom() { throw Problem.responsesFull }
+        if !call.isRead, call.hasGets, !request.lease.hasSpace() { throw Problem.responsesFull }
         let response = try await ask(call, nodes)
         request.audit?.isForwarded = true
         if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
@@ -51,7 +51,7 @@ final class PassThrough: Sendable {
     }
 
     func ask(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
-        try await ask(call, doubts.sorted(nodes))
+        try await ask(call, slowNodes.sorted(nodes))
     }
 
     private func bodyLimit(of request: RequestContext) -> Int {
@@ -79,13 +79,13 @@ final class PassThrough: Sendable {
         }
         let order = isStream ? streamTurn.add() : turn.add()
         let start = Int(order % UInt(nodes.count))
-        return doubts.sorted(Array(nodes[start...] + nodes[..<start]))
+        return slowNodes.sorted(Array(nodes[start...] + nodes[..<start]))
     }
 
     // MARK: - Forwarding
 
     private enum Event: Sendable {
-        case answered(NodeEndpoint, NodeCaller.Answer)
+        case responded(NodeEndpoint, NodeCaller.NodeResponse)
         case failed(NodeEndpoint, any Error)
         /// The node has not responded within the retry delay.
         case waited(NodeEndpoint)
@@ -106,9 +106,9 @@ final class PassThrough: Sendable {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
             var progress = Progress(rest: nodes[...])
-            var asksNext = true
+            var triesNextNode = true
             while true {
-                if asksNext, let node = progress.rest.popFirst() {
+                if triesNextNode, let node = progress.rest.popFirst() {
                     progress.open.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
@@ -119,7 +119,7 @@ final class PassThrough: Sendable {
                 }
                 guard !progress.open.isEmpty, let event = await group.next() else { break }
                 do {
-                    if let response = try take(event, call, &progress, asksNext: &asksNext) {
+                    if let response = try take(event, call, &progress, triesNextNode: &triesNextNode) {
                         return .success(response)
                     }
                 } catch {
@@ -132,7 +132,7 @@ final class PassThrough: Sendable {
 
     private func send(_ call: NodeCall, to node: NodeEndpoint) async -> Event {
         do {
-            return .answered(node, try await caller.send(call, to: node))
+            return .responded(node, try await caller.send(call, to: node))
         } catch {
             return .failed(node, error)
         }
@@ -141,27 +141,29 @@ final class PassThrough: Sendable {
     /// - Returns: the response for the client, once there is one.
     /// - Throws: the reason why there will be no response.
     private func take(
-        _ event: Event, _ call: NodeCall, _ progress: inout Progress, asksNext: inout Bool
+        _ event: Event, _ call: NodeCall, _ progress: inout Progress, triesNextNode: inout Bool
     ) throws -> Response? {
-        asksNext = false
+        triesNextNode = false
         switch event {
-        case .answered(let node, let answer):
-            doubts.remove(node)
+        case .responded(let node, let response):
+            slowNodes.remove(node)
             progress.open.removeAll { $0 == node }
-            guard call.isRead ? answer.isOwnLimit : answer.isDismissal else { return answer.response }
-            progress.refusal = answer.response
-            asksNext = true
+            guard call.isRead ? response.isNodeLocalFailure : response.isNotReadyRejection else {
+                return response.response
+            }
+            progress.refusal = response.response
+            triesNextNode = true
         case .waited(let node):
             guard progress.open.contains(node) else { break }
-            doubts.add(node)
-            asksNext = call.isRead && progress.open.count < PassThrough.maximumOpen
+            slowNodes.add(node)
+            triesNextNode = call.isRead && progress.open.count < PassThrough.maximumOpen
         case .failed(let node, let error):
             progress.open.removeAll { $0 == node }
             // This is a limit of the controller, not an error of the node.
             if let problem = error as? Problem { throw problem }
             switch CallFailure(error) {
-            case .notSent: asksNext = true
-            case .broken where call.isRead: asksNext = true
+            case .notSent: triesNextNode = true
+            case .broken where call.isRead: triesNextNode = true
             case .late where call.isRead: progress.isLate = true
             case .broken, .late:
                 throw Problem(
@@ -182,7 +184,7 @@ final class PassThrough: Sendable {
 }
 
 /// A request counter for round-robin selection of nodes.
-private final class Turns: Sendable {
+private final class RoundRobinCounter: Sendable {
     private let count = Atomic<UInt>(0)
 
     func add() -> UInt { count.wrappingAdd(1, ordering: .relaxed).oldValue }

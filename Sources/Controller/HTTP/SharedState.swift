@@ -19,7 +19,7 @@ actor SharedState {
         if let newest, ContinuousClock.now < newest.end { return newest }
         if let taking { return try await taking.value }
         let (service, previous) = (service, newest)
-        let task = Task { StateSample(try await service.promptly { await $0.snapshot() }, after: previous) }
+        let task = Task { StateSample(try await service.readWithoutBlocking { await $0.snapshot() }, after: previous) }
         taking = task
         defer { taking = nil }
         let sample = try await task.value

@@ -10,8 +10,8 @@ extension Assignment {
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         var balance = Balance(current, roster: Roster(nodes), replicas: replicas)
         balance.spreadOverZones()
-        balance.evenOutReplicas()
-        balance.evenOutLeaders()
+        balance.balanceReplicas()
+        balance.balanceLeaders()
         return balance.sets
     }
 }
@@ -114,7 +114,7 @@ private struct Balance {
         return (old, new.node)
     }
 
-    mutating func evenOutReplicas() {
+    mutating func balanceReplicas() {
         while let (partition, old, new) = nextReplica() { replace(old, by: new, in: partition) }
     }
 
@@ -126,7 +126,7 @@ private struct Balance {
         let takers = roster.ascending(nodes.indices.filter { nodes[$0].accepts }) { 1 + 2 * load[$0] }
         for old in givers {
             for new in takers where !isBlocked[old][new] {
-                guard roster.evensOut(load, from: old, to: new) else { break }
+                guard roster.improvesBalance(load, from: old, to: new) else { break }
                 if let partition = partitionToMove(from: old, to: new) { return (partition, old, new) }
                 isBlocked[old][new] = true
             }
@@ -137,12 +137,12 @@ private struct Balance {
     private func partitionToMove(from old: Int, to new: Int) -> Int? {
         // Prefer a partition that `old` leads if that also balances the preferred leaders. Otherwise prefer one that it
         // follows.
-        let prefersLeader = roster.evensOut(leads, from: old, to: new)
+        let prefersLeader = roster.improvesBalance(leads, from: old, to: new)
         let (first, second) = prefersLeader ? (led[old], followed[old]) : (followed[old], led[old])
         return first.first { mayMove($0, from: old, to: new) } ?? second.first { mayMove($0, from: old, to: new) }
     }
 
-    mutating func evenOutLeaders() {
+    mutating func balanceLeaders() {
         while let path = nextLeaderPath() {
             // Each node on the path transfers one partition's leadership to the next node, so only the counts of the
             // two ends change.
@@ -159,7 +159,7 @@ private struct Balance {
     private func nextLeaderPath() -> [Hop]? {
         let keepers = roster.nodes.indices.filter { roster.nodes[$0].keeps && load[$0] > 0 }
         for from in roster.ascending(keepers, by: { 1 - 2 * leads[$0] }) {
-            guard keepers.contains(where: { roster.evensOut(leads, from: from, to: $0) }) else { return nil }
+            guard keepers.contains(where: { roster.improvesBalance(leads, from: from, to: $0) }) else { return nil }
             if let path = shortestPath(from: from) { return path }
         }
         return nil
@@ -178,7 +178,7 @@ private struct Balance {
                 for to in places[partition].dropFirst() {
                     guard to != start, hopTo[to] == nil, roster.nodes[to].keeps else { continue }
                     hopTo[to] = (from, partition, to)
-                    if roster.evensOut(leads, from: start, to: to) {
+                    if roster.improvesBalance(leads, from: start, to: to) {
                         return path(to: to, from: start, hops: hopTo)
                     }
                     queue.append(to)

@@ -52,11 +52,11 @@ public struct LossAlarm: Sendable {
             return .cleared
         }
         let latest = losses.map(\.since).max() ?? 0
-        let atOnce = losses.filter { $0.since >= latest - window && !ignored.contains($0.node) }.map(\.node)
+        let simultaneous = losses.filter { $0.since >= latest - window && !ignored.contains($0.node) }.map(\.node)
         // A single failure never raises the alarm: if one node is half of the cluster, no other node could take its
         // replicas anyway.
-        guard atOnce.count >= 2, 2 * atOnce.count >= total else { return nil }
-        nodes = atOnce.sorted()
+        guard simultaneous.count >= 2, 2 * simultaneous.count >= total else { return nil }
+        nodes = simultaneous.sorted()
         return .raised(nodes)
     }
 

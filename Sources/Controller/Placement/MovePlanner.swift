@@ -117,10 +117,10 @@ public struct MovePlanner: Sendable {
     public let limitPerNode: Int
     /// The number of partitions that should move but have not started, as of the last `plan`. They wait because of the
     /// limits, too few live members, a cluster that is not yet stable, or an alarm.
-    public var waiting: Int { damaged + uneven }
+    public var waiting: Int { corrupt + uneven }
     /// The repairs and drains that wait for space, as of the last `plan`. `waiting` does not include them.
     package private(set) var shortage = SpaceShortage()
-    private var damaged = 0
+    private var corrupt = 0
     private var uneven = 0
     /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
     private var repairing: Set<Int> = []
@@ -137,14 +137,14 @@ public struct MovePlanner: Sendable {
     /// rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the partitions that
     /// have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
-        var turn = PlannerTurn(input, limit: limit, limitPerNode: limitPerNode)
+        var turn = PlannerPass(input, limit: limit, limitPerNode: limitPerNode)
         repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }
         for partition in input.partitions.indices where input.partitions[partition].isJoint {
             turn.endMove(partition, isRepair: repairing.contains(partition))
         }
         turn.evictQuarantined()
-        turn.yieldLeads()
-        damaged = turn.repairAndDrain()
+        turn.transferLeaderships()
+        corrupt = turn.repairAndDrain()
         shortage = turn.shortage
         if let seen = input.isHalted ? 0 : turn.rebalance() { uneven = seen }
         for step in turn.steps where step.kind == .start(.repair) {

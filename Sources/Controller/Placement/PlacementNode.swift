@@ -82,7 +82,7 @@ struct Roster {
     /// Whether moving one replica from `old` to `new` brings both nodes closer to their shares. With equal weights,
     /// that is the case if `old` has at least two more. Repeating such moves terminates, with the shares of Webster's
     /// method.
-    func evensOut(_ load: [Int], from old: Int, to new: Int) -> Bool {
+    func improvesBalance(_ load: [Int], from old: Int, to new: Int) -> Bool {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }
 

@@ -10,14 +10,14 @@ public struct RecoveryPlan: Hashable, Sendable {
     public struct Witness: Hashable, Sendable {
         public var node: PlacementNode
         /// Whether the node's data directory was restored from an older copy.
-        public var isPutBack: Bool
+        public var isRestored: Bool
         public var holdings: Holdings
         /// Whether it knows that an earlier recovery has dropped it.
         package var isLeftBehind = false
 
-        public init(node: PlacementNode, isPutBack: Bool, holdings: Holdings) {
+        public init(node: PlacementNode, isRestored: Bool, holdings: Holdings) {
             self.node = node
-            self.isPutBack = isPutBack
+            self.isRestored = isRestored
             self.holdings = holdings
         }
     }
@@ -45,7 +45,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         let told = witnesses.map { witness in
             Dictionary(witness.holdings.partitions.map { ($0.partition, $0) }) { first, _ in first }
         }
-        let answered = Set(witnesses.map(\.node.id))
+        let responded = Set(witnesses.map(\.node.id))
         var bases: [[Membership]] = []
         for index in newest.partitions.indices {
             let known =
@@ -55,7 +55,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         }
         let targets = Assignment.repaired(
             bases.map { $0.first?.members ?? [] }, nodes: witnesses.map(\.node), replicas: newest.policy.replicas)
-        let restored: Set<NodeID> = Set(witnesses.filter(\.isPutBack).map(\.node.id))
+        let restored: Set<NodeID> = Set(witnesses.filter(\.isRestored).map(\.node.id))
         let health: ClusterHealth = Self.health(of: witnesses, policy: newest.unsizedPolicy)
         // The cluster that dropped a node may since have written to any partition.
         let isSuperseded: Bool = witnesses.contains(where: \.isLeftBehind)
@@ -73,11 +73,11 @@ public struct RecoveryPlan: Hashable, Sendable {
             if survivors == .complete {
                 withoutQuorum.append(index)
                 // The machine from which a restored directory was copied may still be running, too.
-                absent.formUnion(base.flatMap(\.everyone).filter { !answered.contains($0) || restored.contains($0) })
+                absent.formUnion(base.flatMap(\.everyone).filter { !responded.contains($0) || restored.contains($0) })
                 partitions.append(
                     Self.replacing(
-                        base, epoch: epoch, members: targets[index].filter(answered.contains), quorum: quorum,
-                        sound: sound, answered: answered))
+                        base, epoch: epoch, members: targets[index].filter(responded.contains), quorum: quorum,
+                        sound: sound, responded: responded))
                 continue
             }
             incomplete.append(index)
@@ -85,7 +85,7 @@ public struct RecoveryPlan: Hashable, Sendable {
                 Self.isComplete(told[PartitionID(UInt16(index))], on: witness.node.id, base)
             }
             if !hasReplica { lost.append(index) }
-            absent.formUnion(base.flatMap(\.everyone).filter { !answered.contains($0) })
+            absent.formUnion(base.flatMap(\.everyone).filter { !responded.contains($0) })
             let holders = zip(witnesses, told).filter { witness, told in
                 let own = told[PartitionID(UInt16(index))]
                 return own?.hasRecords == true || own?.membership.contains(witness.node.id) == true
@@ -93,7 +93,7 @@ public struct RecoveryPlan: Hashable, Sendable {
             }.map(\.0.node.id)
             partitions.append(
                 Self.rest(
-                    epoch: epoch, members: targets[index].filter(answered.contains),
+                    epoch: epoch, members: targets[index].filter(responded.contains),
                     holders: holders, quorum: quorum))
         }
         self.absent = absent.sorted()
@@ -101,7 +101,7 @@ public struct RecoveryPlan: Hashable, Sendable {
 
     private static func health(of witnesses: [Witness], policy: ReplicationPolicy) -> ClusterHealth {
         var nodes: [NodeID: ClusterHealth.Node] = [:]
-        for witness in witnesses where !witness.isPutBack {
+        for witness in witnesses where !witness.isRestored {
             nodes[witness.node.id, default: ClusterHealth.Node()].quarantined = Set(
                 witness.holdings.partitions.filter { $0.isQuarantined == true }.map { Int($0.partition.rawValue) })
         }
@@ -144,9 +144,9 @@ public struct RecoveryPlan: Hashable, Sendable {
         let previous = sound.filter(everyone.contains)
         let nodes = members + previous.filter { !members.contains($0) }
         let joined = nodes.map { node in
-            let isPutBack = restored.contains(node)
+            let isRestored = restored.contains(node)
             let known = base.compactMap { $0.joinEpoch(of: node) }.min() ?? 0
-            return Membership.Joined(node: node, epoch: isPutBack ? epoch : known)
+            return Membership.Joined(node: node, epoch: isRestored ? epoch : known)
         }
         return Membership(
             epoch: epoch, members: members, previous: previous, joined: joined, quorum: quorum,
@@ -156,9 +156,9 @@ public struct RecoveryPlan: Hashable, Sendable {
     /// The intact replicas supply all data, and the other replicas start empty. Those that responded are still listed
     /// as previous members, so that they have left the old membership before the new one commits a write.
     private static func replacing(
-        _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], answered: Set<NodeID>
+        _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], responded: Set<NodeID>
     ) -> Membership {
-        let previous: [NodeID] = answered.intersection(base.flatMap(\.everyone)).sorted()
+        let previous: [NodeID] = responded.intersection(base.flatMap(\.everyone)).sorted()
         let joined: [Membership.Joined] = Set(members + previous).map { node in
             let known: UInt64? = sound.contains(node) ? base.compactMap { $0.joinEpoch(of: node) }.min() : nil
             return Membership.Joined(node: node, epoch: known ?? epoch)

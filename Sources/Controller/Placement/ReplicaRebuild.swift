@@ -34,7 +34,7 @@ public struct ReplicaRebuild: Sendable {
     }
 
     /// Whether a synced move may drop its corrupt replicas. A leader reports itself as lagging while it is quarantined
-    /// or has not finished its own audit.
+    /// or has not finished its own integrity check.
     public func mayFinish(under leader: MovePlanner.Leader) -> Bool {
         guard membership.isShrinking || leaving.contains(where: corrupt.contains), let node = leader.node else {
             return true

@@ -17,7 +17,7 @@ extension ClusterConfiguration {
     private var cluster: JSONNode.Value { cluster(allowingBootstrap: allowBootstrap) }
 
     func cluster(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
-        let security = securityFolder.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
+        let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
         // Joining nodes inherit this object, and older releases reject keys that they do not know.
         let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []

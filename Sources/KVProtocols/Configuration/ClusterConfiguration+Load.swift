@@ -24,7 +24,7 @@ extension ClusterConfiguration {
         var problems = ProblemLog()
         problems.add(overrides.problems)
         var root: JSONNode
-        do throws(JSONFault) {
+        do throws(JSONParseError) {
             root = try JSONReader.read(text)
         } catch {
             problems.report("", error.message, at: error.origin)

@@ -25,7 +25,7 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// The directory with the certificates and tokens that `kv security init` creates. A relative path is relative to
     /// the working directory of the process. Setting it enables TLS between processes and with clients, and requires
     /// clients to present a token. `nil` disables both.
-    public let securityFolder: String?
+    public let securityDirectory: String?
     /// Whether nodes may use a backend whose `capabilities.durable` is `false`. Such a backend loses acknowledged
     /// writes when enough processes exit. Code that opens a backend must check this.
     public let allowVolatileStorage: Bool

@@ -5,7 +5,7 @@ extension ClusterDraft {
         checkNetwork(&problems)
         checkNames(&problems)
         checkAddresses(&problems)
-        checkFolders(&problems)
+        checkDirectories(&problems)
         checkZones(&problems)
     }
 
@@ -25,7 +25,7 @@ extension ClusterDraft {
     }
 
     private func checkNetwork(_ problems: inout ProblemLog) {
-        guard let allowInsecureNetwork, !allowInsecureNetwork.value, securityFolder == nil else { return }
+        guard let allowInsecureNetwork, !allowInsecureNetwork.value, securityDirectory == nil else { return }
         for listener in listeners where !listener.address.value.isLoopback {
             problems.report(
                 listener.address,
@@ -79,7 +79,7 @@ extension ClusterDraft {
     }
 
     /// Processes that appear to share a machine must have data directories that are distinct and not nested.
-    private func checkFolders(_ problems: inout ProblemLog) {
+    private func checkDirectories(_ problems: inout ProblemLog) {
         var seen: [(path: Located<String>, parts: [Substring], machine: String)] = []
         for server in servers {
             guard let path = server.backend.path, let machine = server.advertise?.value.machine else { continue }

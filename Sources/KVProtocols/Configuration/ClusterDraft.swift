@@ -10,7 +10,7 @@ struct ClusterDraft {
     private(set) var replaceAfter: Located<Int>?
     private(set) var bootstrapWait: Located<Int>?
     private(set) var allowInsecureNetwork: Located<Bool>?
-    private(set) var securityFolder: Located<String>?
+    private(set) var securityDirectory: Located<String>?
     private(set) var allowVolatileStorage: Located<Bool>?
     private var verifyReads: Located<Bool>?
     private var allowBootstrap: Located<Bool>?
@@ -68,7 +68,7 @@ struct ClusterDraft {
             name: name.value, partitions: partitions.value, policy: policy, heartbeat: .milliseconds(heartbeat.value),
             failAfter: .milliseconds(failAfter.value), replaceAfter: .milliseconds(replaceAfter.value),
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
-            securityFolder: securityFolder?.value, allowVolatileStorage: allowVolatileStorage.value,
+            securityDirectory: securityDirectory?.value, allowVolatileStorage: allowVolatileStorage.value,
             verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
             hosts: hosts, controller: controller?.controller, nodes: nodes)
     }
@@ -91,7 +91,7 @@ struct ClusterDraft {
     }
 
     /// The scheme of default URLs.
-    private var scheme: String { securityFolder == nil ? "http" : "https" }
+    private var scheme: String { securityDirectory == nil ? "http" : "https" }
 
     private static func nodeList(_ root: Fields, _ problems: inout ProblemLog) -> [JSONNode]? {
         guard let node = root.required("nodes", &problems) else { return nil }
@@ -121,7 +121,7 @@ struct ClusterDraft {
         replaceAfter = fields.integer("replace_after_ms", in: 0...86_400_000, default: 5000, &problems)
         bootstrapWait = fields.integer("bootstrap_wait_ms", in: 0...600_000, default: 10_000, &problems)
         allowInsecureNetwork = fields.boolean("allow_insecure_network", default: false, &problems)
-        securityFolder = fields.parsed("security_folder", expected: "a directory path", &problems) { text in
+        securityDirectory = fields.parsed("security_folder", expected: "a directory path", &problems) { text in
             text.isEmpty || text.utf8.contains(0) ? nil : text
         }
         allowVolatileStorage = fields.boolean("allow_volatile_storage", default: false, &problems)

@@ -12,7 +12,7 @@ extension ClusterConfiguration {
 
     /// Reads a configuration file without parsing it. Blocks.
     package static func text(ofFile path: String) throws(ConfigurationProblems) -> String {
-        do throws(FileFault) {
+        do throws(FileReadError) {
             return try readText(path)
         } catch {
             let problem = ConfigurationProblem(path: "", message: error.message, origin: nil)
@@ -20,14 +20,14 @@ extension ClusterConfiguration {
         }
     }
 
-    private struct FileFault: Error {
+    private struct FileReadError: Error {
         var message: String
     }
 
     /// Stops reading once the file exceeds the limit of `JSONReader`, which then rejects the text as too large.
-    private static func readText(_ path: String) throws(FileFault) -> String {
+    private static func readText(_ path: String) throws(FileReadError) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw FileFault(message: "cannot open the file: \(systemMessage(errno))") }
+        guard descriptor >= 0 else { throw FileReadError(message: "cannot open the file: \(systemMessage(errno))") }
         defer { _ = close(descriptor) }
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
@@ -36,13 +36,13 @@ extension ClusterConfiguration {
             if count == 0 { break }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw FileFault(message: "cannot read the file: \(systemMessage(errno))")
+                throw FileReadError(message: "cannot read the file: \(systemMessage(errno))")
             }
             bytes += chunk[..<count]
         }
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { bytes.removeFirst(3) }
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw FileFault(message: "is not UTF-8 text")
+            throw FileReadError(message: "is not UTF-8 text")
         }
         return text
     }

@@ -1,7 +1,7 @@
 internal import KVJSON
 
 /// A JSON parse error and its location.
-struct JSONFault: Error, Hashable {
+struct JSONParseError: Error, Hashable {
     var origin: Origin
     var message: String
 }
@@ -19,8 +19,8 @@ struct JSONReader {
     private var position = (offset: 0, line: 1, column: 1)
 
     /// O(length).
-    static func read(_ text: String) throws(JSONFault) -> JSONNode {
-        try Array(text.utf8).withUnsafeBufferPointer { (bytes) throws(JSONFault) -> JSONNode in
+    static func read(_ text: String) throws(JSONParseError) -> JSONNode {
+        try Array(text.utf8).withUnsafeBufferPointer { (bytes) throws(JSONParseError) -> JSONNode in
             var reader = JSONReader(UnsafeRawBufferPointer(bytes))
             guard bytes.count <= maximumLength else {
                 throw reader.fault("the input is larger than \(maximumLength >> 20) MiB", at: 0)
@@ -38,7 +38,7 @@ struct JSONReader {
 
     // MARK: Values
 
-    private mutating func readValue(depth: Int) throws(JSONFault) -> JSONNode {
+    private mutating func readValue(depth: Int) throws(JSONParseError) -> JSONNode {
         let next = json.peek()
         guard depth < JSONReader.maximumDepth else {
             throw fault("objects and arrays are nested more than \(JSONReader.maximumDepth) levels deep")
@@ -57,7 +57,7 @@ struct JSONReader {
         return JSONNode(value: value, origin: start)
     }
 
-    private mutating func readMembers(depth: Int) throws(JSONFault) -> [JSONNode.Member] {
+    private mutating func readMembers(depth: Int) throws(JSONParseError) -> [JSONNode.Member] {
         var members: [JSONNode.Member] = []
         if take("{"), take("}") { return members }
         repeat {
@@ -72,7 +72,7 @@ struct JSONReader {
         return members
     }
 
-    private mutating func readElements(depth: Int) throws(JSONFault) -> [JSONNode] {
+    private mutating func readElements(depth: Int) throws(JSONParseError) -> [JSONNode] {
         var elements: [JSONNode] = []
         if take("["), take("]") { return elements }
         repeat {
@@ -83,7 +83,7 @@ struct JSONReader {
         return elements
     }
 
-    private mutating func readWord() throws(JSONFault) -> JSONNode.Value {
+    private mutating func readWord() throws(JSONParseError) -> JSONNode.Value {
         let letters = bytes[json.offset...].prefix { UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0 | 0x20 }
         let word = String(decoding: letters, as: UTF8.self)
         if word == "null", json.acceptNull() { return .null }
@@ -91,7 +91,7 @@ struct JSONReader {
         throw fault("expected a value, found \(quoted(word)); strings need double quotes")
     }
 
-    private mutating func readNumber() throws(JSONFault) -> JSONNode.Value {
+    private mutating func readNumber() throws(JSONParseError) -> JSONNode.Value {
         let start = json.offset
         let text: String
         do { text = try json.numberText() } catch { throw fault(error, inTokenAt: start) }
@@ -102,7 +102,7 @@ struct JSONReader {
         return .number(number)
     }
 
-    private mutating func readString() throws(JSONFault) -> String {
+    private mutating func readString() throws(JSONParseError) -> String {
         let start = json.offset
         do { return String(decoding: try json.string(), as: UTF8.self) } catch { throw fault(error, inTokenAt: start) }
     }
@@ -125,16 +125,16 @@ struct JSONReader {
         return .text(line: position.line, column: position.column)
     }
 
-    private mutating func fault(_ message: String, at offset: Int? = nil) -> JSONFault {
-        JSONFault(origin: origin(at: offset ?? json.offset), message: message)
+    private mutating func fault(_ message: String, at offset: Int? = nil) -> JSONParseError {
+        JSONParseError(origin: origin(at: offset ?? json.offset), message: message)
     }
 
-    private mutating func expected(_ what: String, at offset: Int? = nil) -> JSONFault {
+    private mutating func expected(_ what: String, at offset: Int? = nil) -> JSONParseError {
         fault("expected \(what), found \(found(at: offset ?? json.offset))", at: offset)
     }
 
     /// Rephrases the scanner's error for a person who edits the file, and points to the character to change.
-    private mutating func fault(_ error: JSONError, inTokenAt start: Int) -> JSONFault {
+    private mutating func fault(_ error: JSONError, inTokenAt start: Int) -> JSONParseError {
         let offset = error.offset
         switch error.syntax {
         case .unterminatedString: return fault("the string that starts here has no closing '\"'", at: start)

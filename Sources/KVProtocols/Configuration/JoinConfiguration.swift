@@ -10,7 +10,7 @@ package struct JoinConfiguration {
 
     /// - Parameter text: a template, or a joined node's file.
     package init(text: String, source: String) throws(ConfigurationProblems) {
-        do throws(JSONFault) { root = try JSONReader.read(text) } catch {
+        do throws(JSONParseError) { root = try JSONReader.read(text) } catch {
             throw ConfigurationProblems(
                 source: source, problems: [ConfigurationProblem(path: "", message: error.message, origin: error.origin)]
             )

@@ -7,7 +7,9 @@ public final class ConformanceStore {
     /// The backend under test. `reopen` replaces it.
     public private(set) var backend: any StorageBackend
     /// The backend's data directory.
-    public let folder: String
+    public let directory: String
+    /// The released name of `directory`.
+    public var folder: String { directory }
     /// The seed for the case's random choices.
     public let seed: UInt64
 
@@ -24,8 +26,8 @@ public final class ConformanceStore {
         guard mkdtemp(&template) != nil else {
             throw ConformanceFailure("cannot create a directory in \(suite.temporaryFolder): errno \(errno)")
         }
-        folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        backend = try suite.factory.open(ConformanceStore.context(suite, folder))
+        directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        backend = try suite.factory.open(ConformanceStore.context(suite, directory))
         do {
             try requireEmpty()
         } catch {
@@ -36,12 +38,12 @@ public final class ConformanceStore {
 
     private func requireEmpty() throws {
         let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
-        let isEmpty: Bool = try blaming(.absentKey) { try ownership.content().isEmpty }
+        let isEmpty: Bool = try withLikelyCause(.absentKey) { try ownership.content().isEmpty }
         guard isEmpty else { throw ConformanceFailure(StoreOwnership.notEmpty.message) }
     }
 
-    private static func context(_ suite: ConformanceSuite, _ folder: String) -> BackendContext {
-        BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: suite.options)
+    private static func context(_ suite: ConformanceSuite, _ directory: String) -> BackendContext {
+        BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: suite.options)
     }
 
     /// Closes and reopens the backend.
@@ -53,21 +55,21 @@ public final class ConformanceStore {
     /// Reopens the backend after it was closed or destroyed.
     public func open() throws {
         ConformanceWorker.awaitStarts()
-        backend = try suite.factory.open(ConformanceStore.context(suite, folder))
+        backend = try suite.factory.open(ConformanceStore.context(suite, directory))
     }
 
     /// Closes the backend, corrupts the record of a live key, and reopens the backend.
     public func damage(_ key: Key) throws {
         guard let value = try read(key)?.value else { throw ConformanceFailure("only a live key can be corrupted") }
         try backend.close()
-        try suite.damage(folder, key, value)
+        try suite.damage(directory, key, value)
         figures.damages += 1
         try open()
     }
 
     /// Runs a check of data that is stored next to corrupt bytes. A backend with block checksums may throw `.damaged`
     /// instead of returning that data.
-    func besideCorruption(_ check: () throws -> Void) throws {
+    func toleratingBlockCorruption(_ check: () throws -> Void) throws {
         do {
             try check()
         } catch let error as StorageError where error.code == .damaged && backend.capabilities.blockChecksums {
@@ -81,14 +83,14 @@ public final class ConformanceStore {
         if !isInDirectory, (try? backend.destroy()) == nil {
             // `destroy` failed because the case has closed or poisoned the store.
             try? backend.close()
-            suite.deleteStore(in: folder)
+            suite.deleteStore(in: directory)
         }
         do { try backend.close() } catch { /* The case already has its result; the directory is removed anyway. */  }
-        FileTree.remove(folder)
+        FileTree.remove(directory)
     }
 
     /// Runs `steps`, and adds `mistake` as the likely cause to any failure.
-    func blaming<Value>(_ mistake: Mistake, _ steps: () throws -> Value) throws -> Value {
+    func withLikelyCause<Value>(_ mistake: Mistake, _ steps: () throws -> Value) throws -> Value {
         do {
             return try steps()
         } catch let skip as ConformanceSkip {
@@ -198,8 +200,8 @@ extension Key {
 /// Inspects and removes the files that backends create.
 enum FileTree {
     /// The sorted names in a directory, without `.` and `..`; empty if the directory cannot be read.
-    static func names(_ folder: String) -> [String] {
-        guard let stream = opendir(folder) else { return [] }
+    static func names(_ directory: String) -> [String] {
+        guard let stream = opendir(directory) else { return [] }
         defer { closedir(stream) }
         var names: [String] = []
         while let entry = readdir(stream) {
@@ -212,9 +214,9 @@ enum FileTree {
     }
 
     /// Removes a directory recursively. Does not follow symbolic links.
-    static func remove(_ folder: String) {
-        for name in names(folder) where unlink("\(folder)/\(name)") != 0 { remove("\(folder)/\(name)") }
-        rmdir(folder)
+    static func remove(_ directory: String) {
+        for name in names(directory) where unlink("\(directory)/\(name)") != 0 { remove("\(directory)/\(name)") }
+        rmdir(directory)
     }
 
     /// The contents of a file; empty if it cannot be read.
@@ -229,10 +231,10 @@ enum FileTree {
     }
 
     /// The paths of all regular files below a directory, recursively and in order.
-    static func files(below folder: String) -> [String] {
+    static func files(below directory: String) -> [String] {
         var result: [String] = []
-        for name in names(folder) {
-            let path = "\(folder)/\(name)"
+        for name in names(directory) {
+            let path = "\(directory)/\(name)"
             var status = stat()
             guard lstat(path, &status) == 0 else { continue }
             if status.st_mode & S_IFMT == S_IFDIR { result += files(below: path) }

@@ -13,7 +13,7 @@ public struct ConformanceSuite: Sendable {
         basicCases + pointCases + limitCases + scanCases + wipeCases + metadataCases + keyCases + reopenCases
         + errorCases
         + churnCases
-        + concurrencyCases + randomCases + damageCases + crashCases + faultCases + longCases
+        + concurrencyCases + randomCases + corruptionCases + crashCases + faultCases + longCases
 
     /// Opens the backend under test.
     public let factory: BackendFactory
@@ -35,10 +35,10 @@ public struct ConformanceSuite: Sendable {
     /// Called periodically with the current step of a case.
     public var progress: @Sendable (String) -> Void = { _ in }
 
-    /// A hook that flips at least one bit in the stored value of `key`, in the files of `folder`.
+    /// A hook that flips at least one bit in the stored value of `key`, in the files of `directory`.
     ///
     /// It is called while the store is closed. The record is live, and its value occurs nowhere else in the directory.
-    public typealias Damage = @Sendable (_ folder: String, _ key: Key, _ value: [UInt8]) throws -> Void
+    public typealias Damage = @Sendable (_ directory: String, _ key: Key, _ value: [UInt8]) throws -> Void
 
     /// The number of partitions of every store that the suite opens.
     public static let partitions = 8
@@ -108,9 +108,9 @@ public struct ConformanceSuite: Sendable {
 
     /// Deletes a closed store that the suite has filled, which matters if its data is outside the directory. If that
     /// fails, the next case finds a store that is not empty, and reports it.
-    package func deleteStore(in folder: String) {
+    package func deleteStore(in directory: String) {
         ConformanceWorker.awaitStarts()
-        try? factory.open(BackendContext(path: folder, partitions: Self.partitions, options: options)).destroy()
+        try? factory.open(BackendContext(path: directory, partitions: Self.partitions, options: options)).destroy()
     }
 
     private func reasonToSkip(_ need: ConformanceCase.Need, _ store: ConformanceStore) -> String? {

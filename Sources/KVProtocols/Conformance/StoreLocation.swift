@@ -17,7 +17,7 @@ package enum StoreLocation: Sendable {
         _ factory: BackendFactory, options: [String: OptionValue], in parent: String
     ) throws(ConformanceFailure) -> StoreLocation? {
         do {
-            let scratch = try ScratchFolder(in: parent)
+            let scratch = try ScratchDirectory(in: parent)
             return try find(in: scratch) { path throws(StorageError) in
                 ConformanceWorker.awaitStarts()
                 return try factory.open(
@@ -45,7 +45,7 @@ package enum StoreLocation: Sendable {
     }
 
     private static func find(
-        in scratch: ScratchFolder, open: (String) throws(StorageError) -> any StorageBackend
+        in scratch: ScratchDirectory, open: (String) throws(StorageError) -> any StorageBackend
     ) throws -> StoreLocation {
         func using<Value>(_ path: String, _ body: (any StorageBackend) throws -> Value) throws -> Value {
             let backend: any StorageBackend = try open(path)

@@ -25,7 +25,7 @@ public struct CRC32C: Sendable {
 
     public mutating func update(_ bytes: UnsafeRawBufferPointer) {
         #if arch(x86_64)
-        if bytes.count >= CRC32C.foldedFrom, CRC32C.folds, let start = bytes.baseAddress {
+        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.folds, let start = bytes.baseAddress {
             state = kv_crc32c_fold(state, start.assumingMemoryBound(to: UInt8.self), nil, bytes.count)
             return
         }
@@ -38,7 +38,9 @@ public struct CRC32C: Sendable {
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
-        if bytes.count >= CRC32C.foldedFrom, CRC32C.folds, let start = bytes.baseAddress, let end = target.baseAddress {
+        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.folds, let start = bytes.baseAddress,
+            let end = target.baseAddress
+        {
             let source = start.assumingMemoryBound(to: UInt8.self)
             state = kv_crc32c_fold(state, source, end.assumingMemoryBound(to: UInt8.self), bytes.count)
             return
@@ -46,7 +48,7 @@ public struct CRC32C: Sendable {
         #endif
         var done = 0
         while done < bytes.count {
-            let end = min(done + CRC32C.copiedAtOnce, bytes.count)
+            let end = min(done + CRC32C.copyChunkBytes, bytes.count)
             let part = UnsafeMutableRawBufferPointer(rebasing: target[done..<end])
             part.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[done..<end]))
             state = CRC32C.inLanes(state, UnsafeRawBufferPointer(part))
@@ -55,7 +57,7 @@ public struct CRC32C: Sendable {
     }
 
     /// A chunk size at which source and copy together fit in the L1 cache of any CPU.
-    private static let copiedAtOnce = 12 << 10
+    private static let copyChunkBytes = 12 << 10
 
     public static func checksum(_ bytes: [UInt8]) -> UInt32 {
         var crc = CRC32C()
@@ -75,14 +77,14 @@ public struct CRC32C: Sendable {
             return tables.withUnsafeBufferPointer { kv_crc32c(state, pointer, bytes.count, $0.baseAddress) }
         }
         #endif
-        return bySoftware(state, bytes)
+        return updateWithTables(state, bytes)
     }
 
     #if arch(x86_64)
     private static let folds = kv_crc32c_folds() != 0
     /// The minimum length for folding, because lanes are as fast on shorter input. `kv_crc32c_fold` requires at least
     /// 64.
-    private static let foldedFrom = 128
+    private static let minimumFoldLength = 128
 
     /// Four tables of 256 entries for long lanes, then four for short lanes. Table k maps byte k of a state to its
     /// value after a lane of zeros. `nil` if the CPU lacks the instruction.
@@ -91,7 +93,7 @@ public struct CRC32C: Sendable {
 
     private static func tables(lane: Int) -> [UInt32] {
         let zeros = [UInt8](repeating: 0, count: lane)
-        let bits: [UInt32] = (0..<32).map { bit in zeros.withUnsafeBytes { bySoftware(1 << UInt32(bit), $0) } }
+        let bits: [UInt32] = (0..<32).map { bit in zeros.withUnsafeBytes { updateWithTables(1 << UInt32(bit), $0) } }
         return (0..<4 * 256).map { index in
             (0..<8).reduce(0) { index >> $1 & 1 != 0 ? $0 ^ bits[index / 256 * 8 + $1] : $0 }
         }
@@ -101,7 +103,7 @@ public struct CRC32C: Sendable {
     // MARK: Table implementation
 
     /// Updates the state with lookup tables. On every machine, the result equals that of the CRC instruction.
-    static func bySoftware(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
+    static func updateWithTables(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         tables.withUnsafeBufferPointer { tables in
             var crc = state
             var offset = 0

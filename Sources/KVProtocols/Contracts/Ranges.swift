@@ -35,7 +35,7 @@ private enum Limit {
     static let replicas: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
     /// The maximum of a statistic, chosen so that its sum over all nodes and partitions fits in an `Int`.
-    static let figure: UInt64 = 1 << 48
+    static let metric: UInt64 = 1 << 48
 }
 
 extension Heartbeat {
@@ -66,7 +66,7 @@ extension Heartbeat {
     }
 
     private var clamped: Heartbeat {
-        func clamp(_ figure: UInt64) -> UInt64 { min(figure, Limit.figure) }
+        func clamp(_ metric: UInt64) -> UInt64 { min(metric, Limit.metric) }
         var result: Heartbeat = self
         (result.keys, result.bytesOnDisk) = (clamp(keys), clamp(bytesOnDisk))
         (result.unflushed, result.bytesReusable) = (unflushed.map(clamp), bytesReusable.map(clamp))

@@ -133,7 +133,7 @@ public struct RecordHeader: Hashable, Sendable {
     public func verifiedRecord(of key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Record? {
         var crc = Record.checksumOfHead(key, version, isTombstone: isTombstone, expiresAt)
         guard !isTombstone else { return crc.value == checksum ? record(value: []) : nil }
-        guard value.count > RecordHeader.copiedFirst else {
+        guard value.count > RecordHeader.singlePassThreshold else {
             // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up
             // the array's type at run time.
             let copy = Array(value)
@@ -149,5 +149,5 @@ public struct RecordHeader: Hashable, Sendable {
 
     /// Values longer than this are copied and verified in one pass. For shorter values, the array's closure costs more
     /// than the single pass saves.
-    private static let copiedFirst = 2 << 10
+    private static let singlePassThreshold = 2 << 10
 }

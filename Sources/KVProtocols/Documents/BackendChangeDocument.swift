@@ -1,6 +1,6 @@
 /// A node's latest backend change or compaction since its process started.
 package struct BackendChangeDocument: Codable, Hashable, Sendable {
-    package struct State: DocumentWord {
+    package struct State: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 

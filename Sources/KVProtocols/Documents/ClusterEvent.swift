@@ -1,6 +1,6 @@
 /// An entry in the cluster's event log, for operators.
 package struct ClusterEvent: Hashable, Sendable, Codable {
-    package struct Kind: DocumentWord {
+    package struct Kind: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
@@ -38,7 +38,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let audit: Kind = "audit"
     }
 
-    package struct Severity: DocumentWord {
+    package struct Severity: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
@@ -75,7 +75,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
 
     package init(
         id: UInt64, time: String, kind: Kind, severity: Severity, message: String, node: String? = nil,
-        partition: Int? = nil, figures: Figures = Figures()
+        partition: Int? = nil, metrics: Metrics = Metrics()
     ) {
         self.id = id
         self.time = time
@@ -84,10 +84,10 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         self.message = message
         self.node = node
         self.partition = partition
-        partitions = figures.partitions
-        durationMs = figures.durationMs
-        keys = figures.keys
-        bytes = figures.bytes
+        partitions = metrics.partitions
+        durationMs = metrics.durationMs
+        keys = metrics.keys
+        bytes = metrics.bytes
     }
 
     /// The details of an audited action. `AuditRecord` describes the fields.
@@ -112,7 +112,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     }
 
     /// The statistics of an event. Those that do not apply are `nil`.
-    package struct Figures: Hashable, Sendable {
+    package struct Metrics: Hashable, Sendable {
         package var partitions: Int?
         package var durationMs: Int?
         package var keys: UInt64?

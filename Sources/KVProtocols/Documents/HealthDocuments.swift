@@ -14,7 +14,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         }
     }
 
-    package struct Verdict: DocumentWord {
+    package struct Verdict: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 

@@ -31,7 +31,7 @@ package struct EntryDocument: Codable, Hashable, Sendable {
 }
 
 /// The result of a write: `PUT /kv/{key}` and `POST /kv/{key}/increment`.
-package struct WrittenDocument: Codable, Hashable, Sendable {
+package struct WriteResultDocument: Codable, Hashable, Sendable {
     package var key: String
     /// The value after an increment; otherwise absent.
     package var value: String?

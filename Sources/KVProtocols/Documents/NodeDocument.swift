@@ -8,7 +8,7 @@ package struct NodesDocument: Codable, Hashable, Sendable {
 
 /// `GET /nodes/{name}`, and each item of `GET /nodes`.
 package struct NodeDocument: Codable, Hashable, Sendable {
-    package struct State: DocumentWord {
+    package struct State: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 

@@ -21,7 +21,7 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
         }
     }
 
-    package struct Source: DocumentWord {
+    package struct Source: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
@@ -90,11 +90,11 @@ package struct UpgradeDocument: Codable, Hashable, Sendable {
 /// `GET` and `POST /recover`.
 package struct RecoveryDocument: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
-        package struct State: DocumentWord {
+        package struct State: OpenEnum {
             package let rawValue: String
             package init(rawValue: String) { self.rawValue = rawValue }
 
-            package static let answered: State = "answered"
+            package static let responded: State = "answered"
             /// The node's data directory was restored from an older copy. It resyncs the partitions for which other
             /// replicas have all the data.
             package static let putBack: State = "put_back"
@@ -156,7 +156,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var processesToStop: String {
         mustBeOff.map { name in
             let isRunning: Bool = nodes.contains {
-                $0.name == name && ([.answered, .putBack].contains($0.state) || $0.empty == true)
+                $0.name == name && ([.responded, .putBack].contains($0.state) || $0.empty == true)
             }
             return isRunning ? "the earlier process of \(name)" : name
         }.joined(separator: ", ")

@@ -1,6 +1,6 @@
 /// `GET /partitions`.
 package struct PartitionsDocument: Codable, Hashable, Sendable {
-    package struct State: DocumentWord {
+    package struct State: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 

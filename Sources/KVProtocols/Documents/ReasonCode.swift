@@ -1,5 +1,5 @@
 /// The stable code of a health reason or an event; see docs/reference/health.md. Node condition codes are also valid.
-package struct ReasonCode: DocumentWord {
+package struct ReasonCode: OpenEnum {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
 

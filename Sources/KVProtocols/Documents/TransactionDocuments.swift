@@ -43,7 +43,7 @@ package struct TransactionDocument: Codable, Hashable, Sendable {
 }
 
 /// The response to `POST /txn`.
-package struct TransactedDocument: Codable, Hashable, Sendable {
+package struct TransactionResultDocument: Codable, Hashable, Sendable {
     /// Whether all comparisons held, so that `then` ran.
     package var committed: Bool
     /// The results of the branch that ran, in the order of its operations.

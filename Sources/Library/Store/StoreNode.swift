@@ -144,7 +144,7 @@ public final class StoreNode: Service {
         frontEnd = LocalFrontEnd(node: name, hasNoPredecessor: hasNoPredecessor)
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(
-            cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, engines: backends)
+            cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, factories: backends)
         runner = NodeRunner(assembly, name: name, frontEnd: frontEnd, logger: logger)
     }
 

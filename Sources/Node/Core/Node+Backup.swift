@@ -23,7 +23,7 @@ extension Node: BackupSource {
         _ request: BackupRequest, ask: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
     ) async -> BackupReply {
         let began = Clocks.monotonicMilliseconds()
-        let deadline = began + Self.questionMilliseconds
+        let deadline = began + Self.peerRequestMilliseconds
         var (request, page, bytes) = (request, BackupReply(.waiting), 0)
         while true {
             var step = BackupReply(.notLeader)
@@ -46,7 +46,7 @@ extension Node: BackupSource {
     }
 
     public func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool {
-        let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
         while Clocks.monotonicMilliseconds() < deadline {
             let reply = await askLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
             if reply == .outcome(.passed) { return true }

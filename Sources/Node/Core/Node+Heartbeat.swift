@@ -5,10 +5,10 @@ import Logging
 
 extension Node {
     /// The result of one heartbeat.
-    enum Beat {
+    enum HeartbeatResult {
         /// The controller responded, and wants the next heartbeat after this many milliseconds, or at the usual
         /// interval if `nil`.
-        case answered(next: Int?)
+        case responded(next: Int?)
         /// The node adopted a new identity, which takes effect only once the node has sent a heartbeat with it.
         case again
         case unreachable
@@ -22,19 +22,19 @@ extension Node {
     /// Sends heartbeats to the controller until cancelled. The node keeps serving while the controller is unreachable.
     func heartbeats() async {
         var wasReachable = true
-        var answeredAt = Clocks.monotonicMilliseconds()
+        var respondedAt = Clocks.monotonicMilliseconds()
         while !Task.isCancelled {
             let started = Clocks.monotonicMilliseconds()
             var interval = settings.heartbeatMilliseconds
-            let isElecting = started < answeredAt + electionMilliseconds
+            let isElecting = started < respondedAt + electionMilliseconds
             switch await beat(isFirstFailure: wasReachable && !isElecting) {
             case .stopped: return
             case .again: continue
             case .unreachable where isElecting: interval = min(interval, 100)
             case .unreachable: wasReachable = false
-            case .answered(let next):
+            case .responded(let next):
                 if !wasReachable { logger.notice("controller reconnected") }
-                (wasReachable, answeredAt) = (true, started)
+                (wasReachable, respondedAt) = (true, started)
                 interval = HeartbeatExchange.interval(usual: settings.heartbeatMilliseconds, wanted: next)
             }
             let spent = Clocks.monotonicMilliseconds() - started
@@ -46,29 +46,29 @@ extension Node {
     /// Reports this boot to the controller before any peer sees it, because a node whose data directory was rolled back
     /// must not vote. If the controller is unreachable, the node continues with its stored state, and its peers check
     /// its boot counter.
-    func introduce() async {
+    func reportBoot() async {
         for _ in 0..<3 {
             guard case .again = await beat(isFirstFailure: electionMilliseconds == 0) else { return }
         }
     }
 
     /// Stops the core if the controller has replaced this node with a new member.
-    /// - Throws: `NodeSucceeded` in that case, or the error of the clean stop.
-    func endIfSucceeded() async throws {
-        guard let reason = bond.successionReason, !Task.isCancelled else { return }
+    /// - Throws: `NodeReplaced` in that case, or the error of the clean stop.
+    func stopIfReplaced() async throws {
+        guard let reason = session.rejoinReason, !Task.isCancelled else { return }
         if let error = await core.stop() { throw error }
-        throw NodeSucceeded(reason: reason)
+        throw NodeReplaced(reason: reason)
     }
 
-    private func beat(isFirstFailure: Bool) async -> Beat {
+    private func beat(isFirstFailure: Bool) async -> HeartbeatResult {
         guard let report = await onCore({ $0.report() }) else { return .stopped }
         watchdog.remember(report)
         do {
             var heartbeat = heartbeat(from: report)
-            let owed = bond.owed
-            if owed != nil { heartbeat.holdings = await onCore { CoreReporter.holdings(of: $0) } }
+            let holdingsRecipient = session.holdingsRecipient
+            if holdingsRecipient != nil { heartbeat.holdings = await onCore { CoreReporter.holdings(of: $0) } }
             let reply = try await controller.heartbeat(heartbeat)
-            bond.delivered(owed)
+            session.delivered(holdingsRecipient)
             return await take(reply, report)
         } catch is CancellationError {
             return .stopped
@@ -114,15 +114,15 @@ extension Node {
         network.update(identity: identity)
     }
 
-    private func take(_ reply: HeartbeatReply, _ report: CoreReport) async -> Beat {
+    private func take(_ reply: HeartbeatReply, _ report: CoreReport) async -> HeartbeatResult {
         guard let step = await onCore({ self.exchange.apply(reply, to: $0) }) else { return .stopped }
         updateLinks(after: reply, report)
-        let rest = Beat.answered(next: reply.nextMilliseconds)
+        let rest = HeartbeatResult.responded(next: reply.nextMilliseconds)
         if step != .ignored { network.update(missedBy: reply.missedBy ?? []) }
         switch step {
         case .ignored: return rest
-        case .wait(let milliseconds): return .answered(next: milliseconds)
-        case .succeeded: return .stopped
+        case .wait(let milliseconds): return .responded(next: milliseconds)
+        case .replaced: return .stopped
         case .accepted: break
         case .newIdentity(let identity):
             guard await core.durable() else { return rest }

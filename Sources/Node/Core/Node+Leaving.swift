@@ -5,8 +5,8 @@ import Synchronization
 
 /// Graceful shutdown of one node while the cluster keeps serving: see `Shutdown`.
 extension Node {
-    private static let tellMilliseconds = 1_000
-    private static let partMilliseconds: UInt64 = 500
+    private static let notifyMilliseconds = 1_000
+    private static let drainMilliseconds: UInt64 = 500
 
     /// Call at the start of a shutdown, while the node still serves clients. Transfers its leaderships to other
     /// replicas, and ensures that the controller stops directing clients here. Usually returns within a fraction of a
@@ -14,19 +14,19 @@ extension Node {
     public func leave() async {
         rest.hurry()
         await core.leave()
-        await farewell.isTold(within: .milliseconds(Node.tellMilliseconds))
+        await stopNotice.isNotified(within: .milliseconds(Node.notifyMilliseconds))
     }
 
     /// Ends the peers' operations and ensures that no message is in flight in either direction, because a write whose
     /// reply is lost with its link has an unknown outcome.
-    func partFromPeers() async {
+    func drainPeers() async {
         await core.finish()
         // Links keep messages in order. The replies to the first request follow everything that the peers sent before
         // they learned that this node accepts no more operations. The replies to the second show that they have
         // received its rejections.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connected, !connected.isEmpty else { return }
-            let deadline = Clocks.monotonicMilliseconds() + Node.partMilliseconds
+            let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds
             await withTaskGroup(of: Void.self) { tasks in
                 for peer in connected {
                     tasks.addTask {
@@ -41,9 +41,9 @@ extension Node {
 }
 
 /// Wraps the link to the controller, and tracks whether the controller has been notified that this node is stopping.
-final class FarewellLink: ControllerLink {
+final class StopNoticeLink: ControllerLink {
     private struct State {
-        var isTold = false
+        var isNotified = false
         var waiting: [CheckedContinuation<Void, Never>] = []
     }
 
@@ -58,24 +58,24 @@ final class FarewellLink: ControllerLink {
         return try await link.heartbeat(heartbeat)
     }
 
-    func isTold(within limit: Duration) async {
+    func isNotified(within limit: Duration) async {
         let timeout = Task {
             do { try await Task.sleep(for: limit) } catch { return }
             release()
         }
         await withCheckedContinuation { continuation in
-            let isTold = state.locked { state in
-                if !state.isTold { state.waiting.append(continuation) }
-                return state.isTold
+            let isNotified = state.locked { state in
+                if !state.isNotified { state.waiting.append(continuation) }
+                return state.isNotified
             }
-            if isTold { continuation.resume() }
+            if isNotified { continuation.resume() }
         }
         timeout.cancel()
     }
 
     private func release() {
         let waiting = state.locked { state in
-            state.isTold = true
+            state.isNotified = true
             defer { state.waiting = [] }
             return state.waiting
         }

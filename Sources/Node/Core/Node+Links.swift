@@ -7,21 +7,21 @@ extension Node {
     func linkReasons(_ report: CoreReport) -> [HealthReason] {
         let lasting = network.troubles.filter(\.isLasting)
         guard !lasting.isEmpty else { return [] }
-        var reasons = lasting.prefix(Self.maximumTold).map { trouble in
+        var reasons = lasting.prefix(Self.maximumListedLinks).map { trouble in
             switch trouble.kind {
-            case .nameless, .unreachable: "no link to \(trouble.peer): \(trouble.cause)"
-            case .unheard:
+            case .unresolved, .unreachable: "no link to \(trouble.peer): \(trouble.cause)"
+            case .noInbound:
                 "\(trouble.peer.name) has not connected to this node: allow its traffic to \(settings.peerAddress)"
             }
         }
-        if lasting.count > Self.maximumTold {
-            reasons.append("\(lasting.count - Self.maximumTold) more links are missing")
+        if lasting.count > Self.maximumListedLinks {
+            reasons.append("\(lasting.count - Self.maximumListedLinks) more links are missing")
         }
         let missing = reasons.map { HealthReason("link_down", $0) }
         return isCutOff(report) ? [HealthReason(Self.isolation)] + missing : missing
     }
 
-    private static let maximumTold = 8
+    private static let maximumListedLinks = 8
     static let isolation = NodeCondition(
         .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
@@ -36,18 +36,18 @@ extension Node {
         guard !troubles.isEmpty, troubles.allSatisfy(\.isLasting) else { return false }
         return troubles.contains { trouble in
             switch trouble.kind {
-            case .nameless: false
+            case .unresolved: false
             case .unreachable: true
-            case .unheard: network.missedBy.contains(trouble.peer.node)
+            case .noInbound: network.missedBy.contains(trouble.peer.node)
             }
         }
     }
 
     /// Reports to the controller which peers this node cannot reach.
     func noteLinks(in heartbeat: inout Heartbeat) {
-        let missed = network.troubles.filter { $0.kind != .unheard }
+        let missed = network.troubles.filter { $0.kind != .noInbound }
         heartbeat.unreachable = missed.map(\.peer.node)
-        let unnamed = missed.filter { $0.kind == .nameless }.map(\.peer.node)
+        let unnamed = missed.filter { $0.kind == .unresolved }.map(\.peer.node)
         heartbeat.unnamed = unnamed.isEmpty ? nil : unnamed
     }
 }

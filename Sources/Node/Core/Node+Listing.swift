@@ -16,7 +16,7 @@ extension Node {
     }
 
     private func listAtLeaders(_ request: ListRequest) async -> ListReply {
-        let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
         var todo = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
         var before: [PartitionID] = []
         var isFull = false
@@ -27,7 +27,7 @@ extension Node {
             merged.uncommitted = []
             var refused: [(NodeID, PartitionID)] = []
             // A leader may miss the deadline of a late attempt just because little time was left.
-            let isLate: Bool = Clocks.monotonicMilliseconds() + Self.questionMilliseconds / 2 > deadline
+            let isLate: Bool = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds / 2 > deadline
             for (node, partitions, reply) in await ask(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unable)? = reply else {
                     if !isLate { core.put(.distrust(node, partitions)) }
@@ -53,7 +53,7 @@ extension Node {
             do { try await Task.sleep(for: .milliseconds(min(pause, deadline - now))) } catch { break }
         }
         if isFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
-        if !isFull, !Task.isCancelled { noteFailure(in: todo, begunAt: deadline - Self.questionMilliseconds) }
+        if !isFull, !Task.isCancelled { noteFailure(in: todo, begunAt: deadline - Self.peerRequestMilliseconds) }
         var reply = merged.reply(incomplete: todo)
         reply.isBlockedBySpace = isFull
         return reply
@@ -79,17 +79,17 @@ extension Node {
                     // Any key will do: the reply shows whether the node is the leader.
                     let question = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
                     let reply = await self.core.ask(node, question, deadline: deadline)
-                    if Self.isFollowers(reply) { self.core.put(.distrust(node, [partition])) }
+                    if Self.isFromFollower(reply) { self.core.put(.distrust(node, [partition])) }
                 }
             }
         }
     }
 
     /// Whether the reply comes from a follower. A missing reply does not count, because the node may just be too busy.
-    private static func isFollowers(_ reply: PeerReply?) -> Bool {
-        guard case .replica(let answer)? = reply else { return false }
-        return switch answer {
-        case .holds(_, let isLeader), .missing(let isLeader), .damaged(let isLeader): !isLeader
+    private static func isFromFollower(_ reply: PeerReply?) -> Bool {
+        guard case .replica(let result)? = reply else { return false }
+        return switch result {
+        case .holds(_, let isLeader), .missing(let isLeader), .corruptRecord(let isLeader): !isLeader
         }
     }
 

@@ -10,24 +10,26 @@ extension Node: NodeService {
     public var maximumValueLength: Int { settings.maximumValueLength }
     public var hasOnePartition: Bool { settings.partitions == 1 }
 
-    static let questionMilliseconds: UInt64 = 2_000
+    static let peerRequestMilliseconds: UInt64 = 2_000
 
     public func submit(
-        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void
+        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void
     ) {
-        guard let key = operation.key else { return completion(Answer(outcome: .refused(.failed), leader: nil)) }
+        guard let key = operation.key else {
+            return completion(OperationResult(outcome: .refused(.failed), leader: nil))
+        }
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         core.submit(key.partition(of: settings.partitions), operation, deadline: deadline, completion: completion)
     }
 
     public func submit(
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
-        completion: @escaping @Sendable (Int, Answer) -> Void
+        completion: @escaping @Sendable (Int, OperationResult) -> Void
     ) {
         let deadline: UInt64 = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         core.run { core in
             if let core { return core.operations.begin(operations, deadline: deadline, completion: completion) }
-            for (id, _) in operations { completion(id, Answer(outcome: .refused(.failed), leader: nil)) }
+            for (id, _) in operations { completion(id, OperationResult(outcome: .refused(.failed), leader: nil)) }
         }
     }
 
@@ -40,7 +42,7 @@ extension Node: NodeService {
         let report = await core.report()
         let membership = report?.map?.partitions[Int(partition.rawValue)] ?? .none
         let leader = report?.leaders[Int(partition.rawValue)]
-        let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
         let replicas = await withTaskGroup(of: (Int, ReplicasReply.Replica).self) { tasks in
             for (index, node) in membership.everyone.enumerated() {
                 let name = report?.map?.node(node)?.name ?? "node \(node)"
@@ -65,15 +67,15 @@ extension Node: NodeService {
     }
 
     private static func replica(_ name: String, _ reply: PeerReply?) -> ReplicasReply.Replica {
-        guard case .replica(let answer)? = reply else {
+        guard case .replica(let result)? = reply else {
             return ReplicasReply.Replica(node: name, isLeader: false, state: .unreachable, record: nil)
         }
-        switch answer {
+        switch result {
         case .holds(let record, let isLeader):
             return ReplicasReply.Replica(node: name, isLeader: isLeader, state: .ok, record: record)
         case .missing(let isLeader):
             return ReplicasReply.Replica(node: name, isLeader: isLeader, state: .missing, record: nil)
-        case .damaged(let isLeader):
+        case .corruptRecord(let isLeader):
             return ReplicasReply.Replica(node: name, isLeader: isLeader, state: .damaged, record: nil)
         }
     }

@@ -24,7 +24,7 @@ extension Node {
             connectedPeers: report.connected.count, peers: max(0, peers), keys: backend?.keys ?? 0,
             bytesOnDisk: backend?.bytesOnDisk ?? 0, bytesFree: backend?.bytesFree ?? 0,
             overlayBytes: report.overlayBytes, journalDurable: report.durable, counters: counters(report),
-            backendFigures: (backend?.details ?? []).map {
+            backendMetrics: (backend?.details ?? []).map {
                 NodeStatus.Counter(
                     name: $0.name, help: "Statistic of the \(label.name) backend.", value: $0.value)
             }, gauges: gauges(report))
@@ -42,7 +42,7 @@ extension Node {
         var reasons = report.storageReasons
         func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
         func partitions(_ count: some BinaryInteger) -> String { count == 1 ? "1 partition" : "\(count) partitions" }
-        if let complaint = bond.complaint { add("controller_ignored", complaint) }
+        if let distrustReason = session.distrustReason { add("controller_ignored", distrustReason) }
         if report.fence > report.map?.epoch ?? 0 {
             add("recovery_unfinished", "a cluster recovery was started but not finished; run `kv recover` again")
         }
@@ -61,7 +61,8 @@ extension Node {
 
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
     private func isAbandoned(_ report: CoreReport) -> Bool {
-        report.leftBehind != nil || bond.complaint != nil && report.replicas > 0 && report.leaderless == report.replicas
+        report.leftBehind != nil
+            || session.distrustReason != nil && report.replicas > 0 && report.leaderless == report.replicas
     }
 
     private var stoppedStatus: NodeStatus {
@@ -70,7 +71,7 @@ extension Node {
             name: settings.name, id: nil, clusterName: settings.clusterName, mapEpoch: 0, backend: label.type,
             isReady: false, reasons: ["the node is stopping"], replicas: 0, leading: 0, leaderless: 0,
             connectedPeers: 0, peers: 0, keys: 0, bytesOnDisk: 0, bytesFree: 0, overlayBytes: 0, journalDurable: 0,
-            counters: [], backendFigures: [])
+            counters: [], backendMetrics: [])
         status.reasonCodes = ["stopping"]
         status.backendName = label.name
         return status
@@ -86,11 +87,11 @@ extension Node {
     }
 
     private func gauges(_ report: CoreReport) -> [NodeStatus.Counter] {
-        let scrub = report.statistics?.scrub ?? ScrubFigures()
+        let scrub = report.statistics?.scrub ?? ScrubMetrics()
         return [
             NodeStatus.Counter(
                 name: "damaged_waiting", help: "Corrupt records awaiting repair from another replica.",
-                value: UInt64(report.damaged)),
+                value: UInt64(report.corrupt)),
             NodeStatus.Counter(
                 name: "quarantined_partitions", help: "Corrupt replicas on this node that have not been rebuilt.",
                 value: UInt64(report.storageHealth.corruption.quarantined.count)),
@@ -114,7 +115,7 @@ extension Node {
             NodeStatus.Counter(name: name, help: help, value: value)
         }
         let core = report.counters
-        let scrub = report.statistics?.scrub ?? ScrubFigures()
+        let scrub = report.statistics?.scrub ?? ScrubMetrics()
         let network = network.counters
         let corruption = report.storageHealth.corruption
         return [
@@ -130,12 +131,12 @@ extension Node {
             counter(
                 "misplaced_messages", "Peer messages dropped because their keys belong to another partition.",
                 core.misplacedMessages),
-            counter("damaged_records", "Records that failed verification and were replaced.", report.replacedDamaged),
+            counter("damaged_records", "Records that failed verification and were replaced.", report.replacedCorrupt),
             counter("quarantines", "Times a replica on this node was quarantined as corrupt.", corruption.quarantines),
             counter("verification_mismatches", "Verified reads in which replicas disagreed.", corruption.mismatches),
             counter("scrub_records", "Records that the scrub has read and verified.", scrub.records),
             counter("scrub_bytes", "Bytes of keys and values that the scrub has read.", scrub.bytes),
-            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubDamaged),
+            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubCorrupt),
             counter(
                 "scrub_inconsistent", "Partitions whose records differed from their digest.",
                 core.scrubInconsistent),

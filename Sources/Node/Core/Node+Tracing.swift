@@ -5,21 +5,24 @@ import KVSystem
 extension Node {
     public func trace(
         _ operation: Operation, timeoutMilliseconds: Int
-    ) async -> (answer: Answer, path: WritePath?) {
-        guard let key = operation.key else { return (Answer(outcome: .refused(.failed), leader: nil), nil) }
+    ) async -> (result: OperationResult, path: WritePath?) {
+        guard let key = operation.key else { return (OperationResult(outcome: .refused(.failed), leader: nil), nil) }
         let partition = key.partition(of: settings.partitions)
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         return await withCheckedContinuation { continuation in
             let isTaken = core.put(
                 .perform { core in
                     guard let core else {
-                        return continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil))
+                        return continuation.resume(
+                            returning: (OperationResult(outcome: .refused(.failed), leader: nil), nil))
                     }
                     core.replicas.traces.begin(operation, in: partition, deadline: deadline, core: core) {
                         continuation.resume(returning: ($0, $1))
                     }
                 })
-            if !isTaken { continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil)) }
+            if !isTaken {
+                continuation.resume(returning: (OperationResult(outcome: .refused(.failed), leader: nil), nil))
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ extension Node {
     /// How long to search for the checkpoint of a short ID while some nodes do not respond.
     private static let lookupMilliseconds: UInt64 = 1_500
 
-    public func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
+    public func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
         guard let cluster = await core.perform({ $0.cluster.identity.cluster }) else {
             throw StorageError(.closed, "this node has not joined a cluster yet, or is stopping")
         }
@@ -32,14 +32,14 @@ extension Node {
         try Task.checkCancellation()
     }
 
-    private static func report(_ delivery: Watcher.Delivery, to tell: (WatchNews) async throws -> Void) async throws {
+    private static func report(_ delivery: Watcher.Delivery, to tell: (WatchReport) async throws -> Void) async throws {
         // The batches count against the node's limit until the client has taken them.
         defer { withExtendedLifetime(delivery) {} }
-        var news: WatchNews = delivery.news
+        var news: WatchReport = delivery.news
         var bytes: Int = 0
         for batch in delivery.batches {
             if bytes >= reportBytes {
-                var part = WatchNews(changes: Swift.exchange(&news.changes, with: []), cursor: delivery.start)
+                var part = WatchReport(changes: Swift.exchange(&news.changes, with: []), cursor: delivery.start)
                 part.isBehind = true
                 try await tell(part)
                 bytes = 0

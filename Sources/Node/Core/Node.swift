@@ -17,13 +17,13 @@ public final class Node: Sendable {
     let core: CoreLoop
     let network: PeerNetwork
     let controller: any ControllerLink
-    let farewell: FarewellLink
+    let stopNotice: StopNoticeLink
     let logger: Logger
     let rest = HeartbeatPause()
     let watchdog = CoreWatchdog()
     let listings = SharedListings()
     let watchInbox: WatchInbox
-    let bond: ControllerBond
+    let session: ControllerSession
     let exchange: HeartbeatExchange
     let disk: DiskSize
     /// Monotonic milliseconds.
@@ -35,7 +35,7 @@ public final class Node: Sendable {
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
     /// - Parameters:
-    ///   - folder: the data directory, locked for this process; `run` releases it when it ends.
+    ///   - directory: the data directory, locked for this process; `run` releases it when it ends.
     ///   - loop: runs the core and the peer links. HTTP connections on the same loop are served without a thread
     ///     switch.
     ///   - makeNetwork: receives this node's identity and the callback for peer events; its event loop group must be
@@ -43,13 +43,13 @@ public final class Node: Sendable {
     /// - Throws: `StorageError` (`.foreign` if the directory holds another node's data), or the errors of
     ///   `makeNetwork`.
     public init(
-        settings: NodeSettings, folder: DataFolder, backend: any StorageBackend,
+        settings: NodeSettings, directory: DataDirectory, backend: any StorageBackend,
         storageSettings: NodeStorage.Settings, controller: any ControllerLink, loop: any EventLoop, logger: Logger,
         makeNetwork: (NodeIdentity, @escaping @Sendable (PeerEvent) -> Void) throws -> PeerNetwork
     ) throws {
         let core = CoreLoop(loop: loop)
         let storage = try NodeStorage(
-            folder: folder, backend: backend, partitions: settings.partitions, settings: storageSettings,
+            directory: directory, backend: backend, partitions: settings.partitions, settings: storageSettings,
             notify: { core.put(.storage($0)) })
         let found = storage.durable
         let stored: ClusterState.Stored
@@ -61,15 +61,15 @@ public final class Node: Sendable {
         }
         let network = try makeNetwork(stored.identity) { core.put(.peer($0)) }
         self.settings = settings
-        farewell = FarewellLink(controller)
-        self.controller = farewell
+        stopNotice = StopNoticeLink(controller)
+        self.controller = stopNotice
         self.logger = logger
         self.network = network
         self.core = core
         watchInbox = WatchInbox { core.run { _ in } }
-        bond = ControllerBond(folder: folder, found: found)
-        exchange = HeartbeatExchange(settings: settings, bond: bond, clock: .system, logger: logger)
-        disk = DiskSize(of: folder.path)
+        session = ControllerSession(directory: directory, found: found)
+        exchange = HeartbeatExchange(settings: settings, session: session, clock: .system, logger: logger)
+        disk = DiskSize(of: directory.path)
         let board = SystemStatusBoard(map: stored.map, clock: .system)
         systemAccess = SystemAccess(core: core, board: board, network: network)
         if let map = stored.map {
@@ -79,7 +79,7 @@ public final class Node: Sendable {
         core.start { [rest, watchInbox] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
-                logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
+                logger: logger, diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
                 board: board, mailbox: core.run, watchInbox: watchInbox, onMoveProgress: { rest.hurry() })
         }
     }
@@ -93,7 +93,7 @@ public final class Node: Sendable {
     /// its operations end, and only then do its links close. `leave` performs the first step while clients are still
     /// served.
     /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
-    ///   journal); `NodeSucceeded` if the node must restart as a new member.
+    ///   journal); `NodeReplaced` if the node must restart as a new member.
     public func run() async throws {
         // The boot counter reveals a rolled-back data directory, so it must be durable before the controller or any
         // peer sees this boot.
@@ -105,8 +105,8 @@ public final class Node: Sendable {
             }
             throw StorageError(.poisoned, "failed to write the journal; see the log for the cause")
         }
-        await introduce()
-        try await endIfSucceeded()
+        await reportBoot()
+        try await stopIfReplaced()
         do {
             _ = try await network.start()
         } catch {
@@ -115,9 +115,9 @@ public final class Node: Sendable {
         }
         await heartbeats()
         await core.leave()
-        await partFromPeers()
+        await drainPeers()
         await network.shutdown()
-        try await endIfSucceeded()
+        try await stopIfReplaced()
         if let error = await core.stop() { throw error }
         logger.notice("node stopped: all writes are flushed to the backend")
     }

@@ -17,15 +17,15 @@ public protocol NodeService: BackupSource {
     /// election is in progress, it waits for the result. `completion` is called once with the outcome, on any thread,
     /// perhaps before this returns; it must not block.
     func submit(
-        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void)
+        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void)
 
     /// Runs independent operations like `submit`, and passes each outcome to `completion` with the operation's `id`.
     func submit(
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
-        completion: @escaping @Sendable (Int, Answer) -> Void)
+        completion: @escaping @Sendable (Int, OperationResult) -> Void)
 
     /// Runs a write. If this node leads its partition, also returns the write's path through the replicas.
-    func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (answer: Answer, path: WritePath?)
+    func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (result: OperationResult, path: WritePath?)
 
     /// This node's own record of a key, read without contacting other nodes. It may be stale, or may never have been
     /// committed.
@@ -38,13 +38,13 @@ public protocol NodeService: BackupSource {
 
     /// Reports every change that is committed from now on, or after `request.after`, until the surrounding task is
     /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least once a second,
-    /// even if there are no changes, and each call waits for the previous one to return. `WatchNews.isReset` is set if
-    /// some changes cannot be reported.
+    /// even if there are no changes, and each call waits for the previous one to return. `WatchReport.isReset` is set
+    /// if some changes cannot be reported.
     ///
     /// Returns if missing peer links have prevented this node from following a partition for a few seconds. The
     /// listener should then resume on another node.
     /// - Throws: the errors of `tell`; `StorageError` if this node has not joined a cluster yet.
-    func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws
+    func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws
 
     /// Stores a cursor for `WatchIDs` on this node and some peers, without waiting.
     func save(checkpoint: WatchCursor, as id: UInt64)
@@ -61,7 +61,7 @@ extension NodeService {
 
     public func submit(
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
-        completion: @escaping @Sendable (Int, Answer) -> Void
+        completion: @escaping @Sendable (Int, OperationResult) -> Void
     ) {
         for (id, operation) in operations {
             submit(operation, timeoutMilliseconds: timeoutMilliseconds) { completion(id, $0) }
@@ -73,12 +73,12 @@ extension NodeService {
 
     public func trace(
         _ operation: Operation, timeoutMilliseconds: Int
-    ) async -> (answer: Answer, path: WritePath?) {
+    ) async -> (result: OperationResult, path: WritePath?) {
         (await execute(operation, timeoutMilliseconds: timeoutMilliseconds), nil)
     }
 
     /// Runs an operation like `submit`, for callers that can wait.
-    public func execute(_ operation: Operation, timeoutMilliseconds: Int) async -> Answer {
+    public func execute(_ operation: Operation, timeoutMilliseconds: Int) async -> OperationResult {
         await withCheckedContinuation { continuation in
             submit(operation, timeoutMilliseconds: timeoutMilliseconds) { continuation.resume(returning: $0) }
         }
@@ -86,7 +86,7 @@ extension NodeService {
 }
 
 /// The outcome of an operation, and the leader that decided it.
-public struct Answer: Hashable, Sendable {
+public struct OperationResult: Hashable, Sendable {
     public var outcome: Outcome
     /// The name of the leader that decided it, if one did.
     public var leader: String?
@@ -153,7 +153,7 @@ public struct WatchRequest: Hashable, Sendable {
 }
 
 /// One report to a listener.
-public struct WatchNews: Sendable {
+public struct WatchReport: Sendable {
     /// Committed records, in order for each key. A tombstone with an expiry time marks a value that expired.
     public var changes: [ChosenChange] = []
     /// Whether earlier changes may be missing, so that the listener has to list the existing keys. This is `true` once
@@ -282,7 +282,7 @@ public struct NodeStatus: Hashable, Sendable {
     /// Counters since the start of the process. Their names consist of `a-z0-9_` and have no prefix.
     public var counters: [Counter]
     /// Backend-specific statistics.
-    public var backendFigures: [Counter]
+    public var backendMetrics: [Counter]
     /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and have no prefix.
     public var gauges: [Counter]
     /// The problems in `reasons` that have a stable code.
@@ -324,7 +324,7 @@ public struct NodeStatus: Hashable, Sendable {
         name: String, id: NodeID?, clusterName: String, mapEpoch: UInt64, backend: String, isReady: Bool,
         reasons: [String], replicas: Int, leading: Int, leaderless: Int, connectedPeers: Int, peers: Int,
         keys: UInt64, bytesOnDisk: UInt64, bytesFree: UInt64, overlayBytes: Int, journalDurable: UInt64,
-        counters: [Counter], backendFigures: [Counter], gauges: [Counter] = []
+        counters: [Counter], backendMetrics: [Counter], gauges: [Counter] = []
     ) {
         self.name = name
         self.id = id
@@ -344,7 +344,7 @@ public struct NodeStatus: Hashable, Sendable {
         self.overlayBytes = overlayBytes
         self.journalDurable = journalDurable
         self.counters = counters
-        self.backendFigures = backendFigures
+        self.backendMetrics = backendMetrics
         self.gauges = gauges
     }
 }

@@ -33,7 +33,7 @@ struct BatchEndpoint: FastPath {
 
     func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bounds.json }
 
-    func answer(
+    func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (Document) -> Void
     ) {

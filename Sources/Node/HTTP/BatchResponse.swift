@@ -9,7 +9,7 @@ internal import NIOCore
 /// Turns the results of a batch into its response. Completions are called once, on any thread.
 struct BatchResponse: Sendable {
     /// How long a streamed batch waits for all results, in order to send them together.
-    private static let patience: TimeAmount = .milliseconds(20)
+    private static let gatherTime: TimeAmount = .milliseconds(20)
 
     let items: [NamedOperation]
     /// The name of this node.
@@ -23,7 +23,7 @@ struct BatchResponse: Sendable {
 
     /// Lines of results in the order in which they arrive.
     func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (Document) -> Void) {
-        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.patience) { run.hurry() }
+        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.gatherTime) { run.hurry() }
         takeLine(of: run, isStreamed: true) { line, isLast in
             timer.cancel()
             var document: Document = document(line, .jsonLines)
@@ -50,7 +50,7 @@ struct BatchResponse: Sendable {
         of run: BatchRun, isStreamed: Bool, completion: @escaping @Sendable ([UInt8], _ isLast: Bool) -> Void
     ) {
         run.takeResults { results, isLast in
-            let bytes: Int = results.reduce(0) { $0 + ($1.answer?.outcome.valueBytes ?? 0) + 128 }
+            let bytes: Int = results.reduce(0) { $0 + ($1.result?.outcome.valueBytes ?? 0) + 128 }
             LargeWork.start(bytes: bytes) {
                 let ordered: [BatchRun.Result] = isStreamed ? results : results.sorted { $0.index < $1.index }
                 completion(encode(ordered, capacity: 64 + bytes, isStreamed: isStreamed), isLast)
@@ -63,14 +63,14 @@ struct BatchResponse: Sendable {
         json.beginObject()
         json.name("results")
         json.beginArray()
-        for (index, answer) in results {
+        for (index, result) in results {
             let length: Int = json.count
-            let leader: String? = isStreamed && answer?.leader != server ? answer?.leader : nil
+            let leader: String? = isStreamed && result?.leader != server ? result?.leader : nil
             json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
-                guard let answer else { throw StatusMapping.answerFull }
+                guard let result else { throw StatusMapping.responseFull }
                 // Escapes may have made the earlier values longer than their reservation.
-                if case .value = answer.outcome { try lease.require(length + answer.outcome.valueBytes) }
-                return answer
+                if case .value = result.outcome { try lease.require(length + result.outcome.valueBytes) }
+                return result
             }
         }
         json.endArray()

@@ -26,11 +26,11 @@ struct KeyEndpoint {
         var body = ByteBuffer()
         if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
         let (operation, keepsExpiry) = try await LargeWork.run(bytes: body.readableBytes) { try key.call(body) }
-        let (answer, path) = try await service.execute(
+        let (result, path) = try await service.execute(
             operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: key.expiresAt != nil, isTraced: key.isTraced,
             timeout: key.timeout, as: request.grant, lease: request.lease)
-        return try await LargeWork.run(bytes: answer.outcome.valueBytes) {
-            try key.document(of: answer, to: operation, path: path, by: service.name).response
+        return try await LargeWork.run(bytes: result.outcome.valueBytes) {
+            try key.document(of: result, to: operation, path: path, by: service.name).response
         }
     }
 }

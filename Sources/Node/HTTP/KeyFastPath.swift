@@ -19,7 +19,7 @@ struct KeyFastPath: FastPath {
 
     func takes(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }
 
-    func answer(
+    func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (Document) -> Void
     ) {
@@ -46,7 +46,7 @@ struct KeyFastPath: FastPath {
     }
 }
 
-private struct Responder: AnswerReceiver {
+private struct Responder: ResultReceiver {
     let service: KeyService
     let request: KeyRequest
     let operation: Operation
@@ -54,16 +54,16 @@ private struct Responder: AnswerReceiver {
     let requestID: String
     let completion: @Sendable (Document) -> Void
 
-    func receive(_ answer: Answer, lease: MemoryLease?) {
+    func receive(_ result: OperationResult, lease: MemoryLease?) {
         // Small responses are most of the traffic, and must not pay for a closure.
-        guard answer.outcome.valueBytes >= LargeWork.minimumBytes else { return respond(answer, lease: lease) }
-        LargeWork.start(bytes: answer.outcome.valueBytes) { respond(answer, lease: lease) }
+        guard result.outcome.valueBytes >= LargeWork.minimumBytes else { return respond(result, lease: lease) }
+        LargeWork.start(bytes: result.outcome.valueBytes) { respond(result, lease: lease) }
     }
 
-    private func respond(_ answer: Answer, lease: MemoryLease?) {
+    private func respond(_ result: OperationResult, lease: MemoryLease?) {
         var document: Document
         do throws(Problem) {
-            document = try request.document(of: answer, to: operation)
+            document = try request.document(of: result, to: operation)
             lease?.settle(at: document.body.count)
             document.lease = lease
             // Escapes can make a small value a large response.

@@ -137,7 +137,7 @@ struct KeyRequest {
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
                 var by: Int64 = 1
-                var members = ValueMembers()
+                var members = ValueFields()
                 try json.object { (name, json) throws(JSONError) in
                     switch name {
                     case "by": by = try json.integer()

@@ -26,7 +26,7 @@ struct NamedOperation: Sendable {
         let start = json.offset
         var name: String?
         var bytes: [UInt8]?
-        var members = ValueMembers()
+        var members = ValueFields()
         var step: Int64?
         var keepsExpiry: Bool = false
         try json.object { (member, json) throws(JSONError) in
@@ -87,9 +87,10 @@ extension JSONScanner {
 }
 
 extension JSONWriter {
-    /// Writes the result of one operation in a list. If `answer` throws a `Problem`, that is written as the result.
+    /// Writes the result of one operation in a list. If `execute` throws a `Problem`, that is written as the result.
     mutating func result(
-        of item: NamedOperation, index: Int? = nil, leader: String? = nil, _ answer: () throws(Problem) -> Answer
+        of item: NamedOperation, index: Int? = nil, leader: String? = nil,
+        _ execute: () throws(Problem) -> OperationResult
     ) {
         beginObject()
         if let index {
@@ -105,7 +106,7 @@ extension JSONWriter {
         name("key")
         string(utf8: item.key.bytes)
         do throws(Problem) {
-            switch try StatusMapping.success(of: answer(), to: item.operation) {
+            switch try StatusMapping.success(of: execute(), to: item.operation) {
             case .value(let record):
                 name("status")
                 integer(200)

@@ -66,7 +66,7 @@ extension Route {
     /// documents.
     fileprivate func named(_ node: String) -> Route {
         let servedBy = HTTPField(name: .kvServedBy, value: node)
-        return answering { request, respond in
+        return responding { request, respond in
             do {
                 var response = try await respond(request)
                 response.headers.append(servedBy)

@@ -57,7 +57,7 @@ struct SessionEndpoint {
             outdated.write(to: &json, requestID: nil)
             json.name("receipt")
             json.string(receipt.description)
-        case .failed(let answer): StatusMapping.problem(of: answer, to: operation).write(to: &json, requestID: nil)
+        case .failed(let failure): StatusMapping.problem(of: failure, to: operation).write(to: &json, requestID: nil)
         }
         json.endObject()
     }
@@ -98,7 +98,7 @@ struct SessionEndpoint {
         var name: String?
         var bytes: [UInt8]?
         var receipt: SessionReceipt?
-        var members = ValueMembers()
+        var members = ValueFields()
         try json.object { (field, json) throws(JSONError) in
             switch field {
             case "op": name = try json.text()

@@ -98,7 +98,7 @@ struct StatusEndpoints {
             text.family(name, histogram.help, "histogram")
             text.histogram(name, "", histogram.durations)
         }
-        for figure in status.backendFigures { text.gauge("kv_backend_\(figure.name)", figure.help, figure.value) }
+        for metric in status.backendMetrics { text.gauge("kv_backend_\(metric.name)", metric.help, metric.value) }
         request.metrics.write(to: &text)
         return text.response
     }

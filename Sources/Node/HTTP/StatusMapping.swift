@@ -28,8 +28,8 @@ package enum StatusMapping {
     }
 
     /// - Throws: the `Problem` for a failed outcome.
-    package static func success(of answer: Answer, to operation: Operation) throws(Problem) -> Success {
-        switch answer.outcome {
+    package static func success(of result: OperationResult, to operation: Operation) throws(Problem) -> Success {
+        switch result.outcome {
         case .value(let record):
             guard record.value != nil else { throw absent }
             return .value(record)
@@ -61,7 +61,7 @@ package enum StatusMapping {
     ) throws(Problem) -> (isCommitted: Bool, outcomes: [Outcome]) {
         if case .transacted(let isCommitted, let outcomes) = outcome { return (isCommitted, outcomes) }
         do throws(Problem) {
-            _ = try success(of: Answer(outcome: outcome, leader: nil), to: .transaction(transaction))
+            _ = try success(of: OperationResult(outcome: outcome, leader: nil), to: .transaction(transaction))
         } catch {
             guard case .notANumber = outcome else { throw error }
             var keys: Set<String> = []
@@ -74,8 +74,8 @@ package enum StatusMapping {
     }
 
     /// The problem for `SessionResult.failed`.
-    package static func problem(of answer: Answer, to operation: SessionOperation) -> Problem {
-        do { _ = try success(of: answer, to: operation.asWrite) } catch { return error }
+    package static func problem(of result: OperationResult, to operation: SessionOperation) -> Problem {
+        do { _ = try success(of: result, to: operation.asWrite) } catch { return error }
         return unexpected
     }
 
@@ -88,7 +88,7 @@ package enum StatusMapping {
                 + "request to delete the remaining keys", outcome: .unknown)
     }
 
-    package static let answerFull = Problem(
+    package static let responseFull = Problem(
         .contentTooLarge, "batch_answer_full",
         "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
     )

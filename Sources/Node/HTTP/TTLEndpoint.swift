@@ -20,12 +20,12 @@ struct TTLEndpoint {
         try query.checkNode(service)
         let timeout = try query.timeout()
         if request.method == .get || request.method == .head {
-            let answer = try await service.execute(.get(key), timeout: timeout, as: request.grant, lease: request.lease)
-                .answer
-            guard case .value(let record) = try StatusMapping.success(of: answer, to: .get(key)) else {
+            let result = try await service.execute(.get(key), timeout: timeout, as: request.grant, lease: request.lease)
+                .result
+            guard case .value(let record) = try StatusMapping.success(of: result, to: .get(key)) else {
                 throw StatusMapping.unexpected
             }
-            return Self.response(key, record.version, expiresAt: record.expiresAt, leader: answer.leader)
+            return Self.response(key, record.version, expiresAt: record.expiresAt, leader: result.leader)
         }
         let condition = try Condition(ifMatch: request.headers[.ifMatch], ifNoneMatch: nil)
         var expiresAt: UInt64 = 0
@@ -33,17 +33,17 @@ struct TTLEndpoint {
             expiresAt = TimeToLive.expiry(
                 try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
         }
-        let answer = try await service.setExpiry(
+        let result = try await service.setExpiry(
             of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.lease)
-        let success = try StatusMapping.success(of: answer, to: .put(key, value: [], expiresAt: expiresAt, condition))
+        let success = try StatusMapping.success(of: result, to: .put(key, value: [], expiresAt: expiresAt, condition))
         guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpected }
-        return Self.response(key, version, expiresAt: expiresAt, leader: answer.leader)
+        return Self.response(key, version, expiresAt: expiresAt, leader: result.leader)
     }
 
     private static func ttl(in body: ByteBuffer) throws(Problem) -> Double {
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                var members = ValueMembers()
+                var members = ValueFields()
                 try json.object { (name, json) throws(JSONError) in
                     guard name == "ttl" else { throw json.error("unknown field \"\(name)\"; expected ttl") }
                     _ = try members.read(name, &json)

@@ -31,7 +31,7 @@ struct TransactionEndpoint: FastPath {
 
     func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= limit }
 
-    func answer(
+    func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (Document) -> Void
     ) {
@@ -88,7 +88,7 @@ extension TransactionBody {
         json.name("results")
         json.beginArray()
         for (item, outcome) in zip(isCommitted ? then : otherwise, outcomes) {
-            json.result(of: item) { Answer(outcome: outcome, leader: nil) }
+            json.result(of: item) { OperationResult(outcome: outcome, leader: nil) }
         }
         json.endArray()
         json.endObject()
@@ -135,7 +135,7 @@ struct TransactionBody {
     private static func test(_ json: inout JSONScanner) throws(JSONError) -> Transaction.Test {
         let start = json.offset
         var bytes: [UInt8]?
-        var members = ValueMembers()
+        var members = ValueFields()
         var expected: [Transaction.Test.Expectation] = []
         try json.object { (name, json) throws(JSONError) in
             let place = json.offset

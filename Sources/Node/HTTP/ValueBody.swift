@@ -60,7 +60,7 @@ struct ValueBody {
     private static func parse(_ buffer: ByteBuffer) throws(Problem) -> ValueBody {
         do {
             return try buffer.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                var members = ValueMembers()
+                var members = ValueFields()
                 var keepsExpiry = false
                 try json.object { (name, json) throws(JSONError) in
                     if name == "keep_ttl" {
@@ -90,7 +90,7 @@ struct ValueBody {
 }
 
 /// The JSON fields that describe a value, wherever they appear.
-struct ValueMembers {
+struct ValueFields {
     private var text: [UInt8]?
     private var isBase64: Bool?
     private(set) var ttl: Double?

@@ -19,7 +19,7 @@ struct WatchEndpoint {
     private struct NoMemory: Error {}
 
     /// How long a stream waits for memory before it ends. Its client then resumes it.
-    private static let memoryPatience = Duration.seconds(2)
+    private static let memoryTimeout = Duration.seconds(2)
 
     let service: KeyService
 
@@ -31,7 +31,7 @@ struct WatchEndpoint {
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
-        let script = WatchScript(
+        let script = WatchEventEncoder(
             values: watch.values, reportsProgress: reportsProgress,
             positions: WatchPositions(admitted.makeIDs(for: request.grant), heartbeat: heartbeat))
         let shortcut: WatchShortcut? = request.streamOutlet.map { outlet in
@@ -57,7 +57,7 @@ struct WatchEndpoint {
     }
 
     private static func reserve(_ valueBytes: Int, in lease: MemoryLease) async throws {
-        let deadline = ContinuousClock.now + memoryPatience
+        let deadline = ContinuousClock.now + memoryTimeout
         let bytes = valueBytes * JSONWriter.maximumExpansion
         while !lease.reserveIfFree(bytes) {
             guard ContinuousClock.now < deadline else {

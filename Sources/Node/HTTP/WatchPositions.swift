@@ -26,7 +26,7 @@ package struct WatchPositions {
     private var hasChanges: Bool = false
     private var lastCursor: WatchCursor?
     /// The position after the changes so far.
-    private var reached: WatchNews?
+    private var reached: WatchReport?
     private var ids: WatchIDs
 
     package init(_ ids: WatchIDs, heartbeat: Duration = .seconds(1)) {
@@ -45,7 +45,7 @@ package struct WatchPositions {
     }
 
     /// The mark that follows the changes of `news`, if one is due.
-    package mutating func mark(after news: WatchNews) -> Mark? {
+    package mutating func mark(after news: WatchReport) -> Mark? {
         reached = news
         reached?.changes = []
         hasChanges = hasChanges || !news.changes.isEmpty
@@ -62,7 +62,7 @@ package struct WatchPositions {
         return Mark(isReset: false, id: advance(to: reached, now: .now), isBehind: reached.isBehind)
     }
 
-    private mutating func advance(to news: WatchNews, now: ContinuousClock.Instant) -> String? {
+    private mutating func advance(to news: WatchReport, now: ContinuousClock.Instant) -> String? {
         let (bytes, cost) = ids.encode(positionAfter: news)
         let id = news.cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
         lastCursor = news.cursor

@@ -43,7 +43,7 @@ struct BackupScan: Sendable {
     private let maximumUnsentBytes: Int
     var rank: BackupRank
     /// A corrupt record at which the scan waits.
-    var damaged: Key?
+    var corrupt: Key?
 
     init(
         _ request: BackupRequest, name: Version, cut: BackupCut, after position: Key?, rank: BackupRank,
@@ -69,7 +69,7 @@ struct BackupScan: Sendable {
             return
         }
         writesSinceStep += 1
-        guard held.isTold else { return fail(.lost) }
+        guard held.isDefinite else { return fail(.lost) }
         guard let old = held.value, cut.includes(old) else { return }
         guard queue.unsentBytes < maximumUnsentBytes else { return fail(.overflowed) }
         guard let record = store.record(of: key).value, record.version == old else { return fail(.lost) }
@@ -96,8 +96,8 @@ struct BackupScan: Sendable {
         if isScanned, next.offset == queue.end {
             return BackupReply(queue.isEmpty ? .complete : .scanned, records: records, next: next)
         }
-        // After a restart, no page can be verified until the audit has read the whole partition. That can take minutes,
-        // so its progress must keep the client from giving up.
+        // After a restart, no page can be verified until the integrity check has read the whole partition. That can
+        // take minutes, so its progress must keep the client from giving up.
         let isStalled = records.isEmpty && position == before && awaitedRanges <= rangesBefore
         return BackupReply(isStalled ? .waiting : .scanning, records: records, next: next)
     }
@@ -135,10 +135,10 @@ struct BackupScan: Sendable {
                 enqueue(entry.key, record)
                 (position, stalls) = (entry.key, 0)
             case .found, .absent:
-                integrity.condemn(store: store)
+                integrity.markCorrupt(store: store)
                 return false
-            case .damaged:
-                damaged = entry.key
+            case .corrupt:
+                corrupt = entry.key
                 return false
             case .unreadable:
                 return false

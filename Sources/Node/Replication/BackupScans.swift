@@ -43,11 +43,11 @@ struct BackupScans: Sendable {
     mutating func step(
         _ request: BackupRequest, keys: Int, held: Version?, now: UInt64, integrity: inout Integrity,
         store: some ReplicaStore
-    ) -> (reply: BackupReply, damaged: Key?) {
+    ) -> (reply: BackupReply, corrupt: Key?) {
         guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
         scans[index].rank.usedAt = now
         let reply = scans[index].step(request, keys: keys, held: held, integrity: &integrity, store: store)
-        return (reply, scans[index].damaged.take())
+        return (reply, scans[index].corrupt.take())
     }
 
     mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {

@@ -4,7 +4,7 @@ struct Confirmation: Sendable {
     private var sentRound: UInt64 = 0
     private var sentAt: UInt64
     /// The last round to which each member responded.
-    private var answeredRounds: [UInt64]
+    private var respondedRounds: [UInt64]
     /// Whether the next round has been requested.
     private(set) var isWanted = false
     /// The last round that a read quorum confirmed.
@@ -12,7 +12,7 @@ struct Confirmation: Sendable {
     private(set) var confirmedAt: UInt64
 
     init(members: Int, now: UInt64) {
-        answeredRounds = [UInt64](repeating: 0, count: members)
+        respondedRounds = [UInt64](repeating: 0, count: members)
         sentAt = now
         confirmedAt = now
     }
@@ -21,7 +21,7 @@ struct Confirmation: Sendable {
 
     func isDue(now: UInt64, interval: UInt64) -> Bool { now >= sentAt + interval }
 
-    func lastRound(answeredBy member: Int) -> UInt64 { answeredRounds[member] }
+    func lastRound(respondedBy member: Int) -> UInt64 { respondedRounds[member] }
 
     /// Whether the round has been sent or requested, so that waiting for it can end.
     func isScheduled(_ round: UInt64) -> Bool { round <= (isWanted ? nextRound : sentRound) }
@@ -41,15 +41,15 @@ struct Confirmation: Sendable {
         isWanted = false
         sentRound += 1
         if isHeartbeat { sentAt = now }
-        if let leader { answeredRounds[leader] = sentRound }
+        if let leader { respondedRounds[leader] = sentRound }
         return sentRound
     }
 
     /// Records a member's response. Returns `false`, and ignores the response, if the round was never sent.
     mutating func record(_ round: UInt64, by member: Int, electorate: Electorate, now: UInt64) -> Bool {
         guard round <= sentRound else { return false }
-        answeredRounds[member] = max(answeredRounds[member], round)
-        if round > confirmedRound, electorate.isReadQuorum(members(thatAnswered: round)) {
+        respondedRounds[member] = max(respondedRounds[member], round)
+        if round > confirmedRound, electorate.isReadQuorum(members(thatResponded: round)) {
             confirmedRound = round
             confirmedAt = now
         }
@@ -57,9 +57,9 @@ struct Confirmation: Sendable {
     }
 
     /// The members that responded to this round or a later one.
-    private func members(thatAnswered round: UInt64) -> Electorate.Set {
+    private func members(thatResponded round: UInt64) -> Electorate.Set {
         var set: Electorate.Set = 0
-        for (index, answered) in answeredRounds.enumerated() where answered >= round {
+        for (index, responded) in respondedRounds.enumerated() where responded >= round {
             set |= Electorate.bit(at: index)
         }
         return set
@@ -67,11 +67,11 @@ struct Confirmation: Sendable {
 
     func checkInvariants(electorate: Electorate) -> [String] {
         var check = Invariants()
-        check.require(answeredRounds.count == electorate.nodes.count, else: "the membership changed under a leader")
+        check.require(respondedRounds.count == electorate.nodes.count, else: "the membership changed under a leader")
         var confirming: Electorate.Set = 0
-        for index in answeredRounds.indices {
-            check.require(answeredRounds[index] <= sentRound, else: "member \(index) answered an unsent round")
-            if answeredRounds[index] >= confirmedRound { confirming |= Electorate.bit(at: index) }
+        for index in respondedRounds.indices {
+            check.require(respondedRounds[index] <= sentRound, else: "member \(index) answered an unsent round")
+            if respondedRounds[index] >= confirmedRound { confirming |= Electorate.bit(at: index) }
         }
         check.require(
             electorate.isReadQuorum(confirming), else: "round \(confirmedRound) is confirmed without a quorum")

@@ -3,7 +3,7 @@ import KVProtocols
 /// The result of evaluating an operation against the newest record of its key.
 enum Decision {
     case write([UInt8]?, expiresAt: UInt64, number: Int64?)
-    case answer(Outcome)
+    case response(Outcome)
 
     /// - Parameters:
     ///   - current: the key's newest proposed record.
@@ -12,20 +12,20 @@ enum Decision {
         let live = current.flatMap { $0.isLive(at: wall) ? $0 : nil }
         switch operation {
         case .get:
-            self = .answer(live.map(Outcome.value) ?? .absent)
+            self = .response(live.map(Outcome.value) ?? .absent)
         case .put(_, let value, let expiresAt, let condition):
             let expiresAt: UInt64 = expiresAt == Operation.keptExpiry ? live?.expiresAt ?? 0 : expiresAt
             self =
                 condition.holds(for: live?.version)
-                ? .write(value, expiresAt: expiresAt, number: nil) : .answer(.conditionFailed(current: live?.version))
+                ? .write(value, expiresAt: expiresAt, number: nil) : .response(.conditionFailed(current: live?.version))
         case .delete(_, let condition) where !condition.holds(for: live?.version):
-            self = .answer(.conditionFailed(current: live?.version))
+            self = .response(.conditionFailed(current: live?.version))
         case .delete:
-            self = live == nil ? .answer(.absent) : .write(nil, expiresAt: 0, number: nil)
+            self = live == nil ? .response(.absent) : .write(nil, expiresAt: 0, number: nil)
         case .increment(_, let amount, let expiresAt):
             self = Decision(adding: amount, to: live, expiresAt: expiresAt)
         case .barrier, .transaction:
-            self = .answer(.passed)
+            self = .response(.passed)
         }
     }
 
@@ -37,7 +37,7 @@ enum Decision {
         guard let value = live.value, let number = Int64(counter: value),
             case let (sum, overflow) = number.addingReportingOverflow(amount), !overflow
         else {
-            self = .answer(.notANumber(current: live.version))
+            self = .response(.notANumber(current: live.version))
             return
         }
         self = .write(Array(String(sum).utf8), expiresAt: live.expiresAt, number: sum)

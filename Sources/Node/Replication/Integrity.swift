@@ -15,32 +15,32 @@ struct Integrity: Sendable {
     private var ranges: RangeSums
     /// The most recently verified ranges. Repairs and failovers visit keys in order, so one scan serves many keys.
     private var cached: (after: Key?, page: WalkPage)?
-    private var isAuditing: Bool
-    private var auditedUpTo: Key?
+    private var isChecking: Bool
+    private var checkedUpTo: Key?
     /// Whether a request or a move waits for the remaining scans.
     private var isAwaited = false
     /// Present only in a quarantined replica without peers.
     private var salvage: Salvage?
     private let pageKeys: Int
 
-    /// Starts with an audit, which divides the partition into ranges.
+    /// Starts with an integrity check, which divides the partition into ranges.
     init(rangeKeys: Int, store: some ReplicaStore) {
         let total = (0..<PartitionDigest.bucketCount).reduce(0) { $0 &+ store.sum(ofBucket: $1) }
         ranges = RangeSums(total: total, rangeKeys: rangeKeys)
         pageKeys = 8 * rangeKeys
         quarantine = store.quarantine
-        isAuditing = total != 0
+        isChecking = total != 0
     }
 
     var isQuarantined: Bool { quarantine != nil }
-    /// Routine audits do not count, because they can follow each other without a pause.
-    var isAuditAwaited: Bool { isAuditing && isAwaited }
+    /// Routine integrity checks do not count, because they can follow each other without a pause.
+    var isCheckAwaited: Bool { isChecking && isAwaited }
     /// Grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
 
-    var work: AuditWork {
+    var work: IntegrityWork {
         if let salvage, !salvage.isFinished { return salvage.suspectBuckets == nil ? .urgent : .background }
-        return isAuditing || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
+        return isChecking || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
     }
 
     /// Accounts for a write; see `RangeSums.record`.
@@ -50,7 +50,7 @@ struct Integrity: Sendable {
         if isCached(key) { cached = nil }
     }
 
-    mutating func condemn(store: some ReplicaStore) {
+    mutating func markCorrupt(store: some ReplicaStore) {
         guard quarantine == nil else { return }
         quarantine = store.newest
         isSaved = false
@@ -78,7 +78,7 @@ struct Integrity: Sendable {
             }
         }
         guard cached?.page.version(of: key) != version else { return .intact(()) }
-        condemn(store: store)
+        markCorrupt(store: store)
         return .corrupt
     }
 
@@ -106,7 +106,7 @@ struct Integrity: Sendable {
         case .unreadable:
             return .pending
         case .corrupt:
-            condemn(store: store)
+            markCorrupt(store: store)
             return .corrupt
         }
     }
@@ -127,12 +127,12 @@ struct Integrity: Sendable {
 
     mutating func dropCache() { cached = nil }
 
-    // MARK: - Auditing
+    // MARK: - Integrity checks
 
     /// Schedules a pass over all ranges. An urgent pass starts from the beginning even if one is in progress.
-    mutating func beginAudit(isUrgent: Bool) {
-        if isUrgent || !isAuditing { auditedUpTo = nil }
-        isAuditing = true
+    mutating func beginIntegrityCheck(isUrgent: Bool) {
+        if isUrgent || !isChecking { checkedUpTo = nil }
+        isChecking = true
         isAwaited = isAwaited || isUrgent
         salvage?.restart()
     }
@@ -141,15 +141,15 @@ struct Integrity: Sendable {
     mutating func step(store: some ReplicaStore) {
         if salvage?.isFinished == false {
             salvage?.step(keys: pageKeys, store: store)
-        } else if ranges.needsSplitting, isAwaited || !isAuditing {
-            if case .corrupt? = ranges.splitNext(store: store) { condemn(store: store) }
-        } else if isAuditing {
-            switch ranges.advance(after: auditedUpTo, keys: pageKeys / 2, store: store) {
+        } else if ranges.needsSplitting, isAwaited || !isChecking {
+            if case .corrupt? = ranges.splitNext(store: store) { markCorrupt(store: store) }
+        } else if isChecking {
+            switch ranges.advance(after: checkedUpTo, keys: pageKeys / 2, store: store) {
             case .intact(let page):
-                (auditedUpTo, isAuditing) = (page.next, page.next != nil)
+                (checkedUpTo, isChecking) = (page.next, page.next != nil)
             case .corrupt(let end):
-                condemn(store: store)
-                (auditedUpTo, isAuditing) = (end, end != nil)
+                markCorrupt(store: store)
+                (checkedUpTo, isChecking) = (end, end != nil)
             case .pending, .unreadable:
                 break
             }
@@ -158,8 +158,8 @@ struct Integrity: Sendable {
     }
 }
 
-/// The urgency of a replica's outstanding scans. `Input.continueAudit` runs one of them.
-public enum AuditWork: Sendable {
+/// The urgency of a replica's outstanding scans. `Input.continueIntegrityCheck` runs one of them.
+public enum IntegrityWork: Sendable {
     case none
     case background
     /// Requests or a move wait for the scans.

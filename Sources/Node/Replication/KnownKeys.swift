@@ -7,21 +7,21 @@ struct KnownKeys: Sendable {
     /// The keys that are known so far. Empty once `isComplete` is set.
     private var learned: Set<Key> = []
     /// The keys whose local record is corrupt. They are unknown even if the partition is complete.
-    private var damaged: Set<Key> = []
+    private var corrupt: Set<Key> = []
 
-    var damagedCount: Int { damaged.count }
+    var corruptCount: Int { corrupt.count }
 
-    func contains(_ key: Key) -> Bool { isComplete ? !isDamaged(key) : learned.contains(key) }
+    func contains(_ key: Key) -> Bool { isComplete ? !isCorrupt(key) : learned.contains(key) }
 
-    func isDamaged(_ key: Key) -> Bool { !damaged.isEmpty && damaged.contains(key) }
+    func isCorrupt(_ key: Key) -> Bool { !corrupt.isEmpty && corrupt.contains(key) }
 
     mutating func insert(_ key: Key) {
         if !isComplete { learned.insert(key) }
-        if !damaged.isEmpty { damaged.remove(key) }
+        if !corrupt.isEmpty { corrupt.remove(key) }
     }
 
-    mutating func markDamaged(_ key: Key) {
-        damaged.insert(key)
+    mutating func markCorrupt(_ key: Key) {
+        corrupt.insert(key)
         learned.remove(key)
     }
 
@@ -34,7 +34,7 @@ struct KnownKeys: Sendable {
         guard !learned.isEmpty else { return [] }
         var check = Invariants()
         check.require(!isComplete, else: "a complete partition still tracks individual keys")
-        check.require(damaged.isDisjoint(with: learned), else: "a corrupt key is marked as known")
+        check.require(corrupt.isDisjoint(with: learned), else: "a corrupt key is marked as known")
         return check.violations
     }
 }

@@ -6,7 +6,7 @@ extension Leadership {
     func isConfirmed(_ waiting: Waiting) -> Bool { waiting.round.map { confirmation.confirmedRound >= $0 } ?? false }
 
     /// One round covers every operation that waits for a confirmation.
-    mutating func sendConfirmIfWanted(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func sendConfirmIfWanted(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard confirmation.isWanted else { return }
         let leader = replica.electorate.index(of: replica.me)
         if succession?.round == confirmation.nextRound
@@ -27,7 +27,7 @@ extension Leadership {
     }
 
     /// Sends the unconfirmed rounds that went to only one follower to the other followers.
-    mutating func sendWithheldRounds(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func sendWithheldRounds(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         routing.probe(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {
             replica.sendToOthers(Self.message(of: entry.round, entry.claim), among: ~entry.recipient, in: &turn)
@@ -40,7 +40,7 @@ extension Leadership {
 
     /// Handles a member's confirmation that it still accepted this ballot in that round.
     mutating func confirmed(
-        _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout Replica,
+        _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard confirmation.record(round, by: index, electorate: replica.electorate, now: turn.now) else { return }
@@ -48,24 +48,24 @@ extension Leadership {
             sendWithheldRounds(of: &replica, in: &turn)
         }
         if replica.claims.firstOpenRound != nil {
-            let answered = roundAnsweredByAll(of: replica)
-            replica.claims.close(abandoningUpTo: answered)
+            let responded = roundRespondedByAll(of: replica)
+            replica.claims.close(abandoningUpTo: responded)
         }
         releaseConfirmed(of: &replica, in: &turn)
         releaseReads(in: &turn)
     }
 
-    mutating func releaseConfirmed(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func releaseConfirmed(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let reached = min(confirmation.confirmedRound, (replica.claims.firstOpenRound ?? .max) - 1)
         while let waiting = waiters.takeConfirmed(upTo: reached) { proceed(waiting, of: &replica, in: &turn) }
     }
 
     /// Responds to the reads and barriers whose earlier proposals are all chosen.
     mutating func releaseReads(in turn: inout Turn<some ReplicaStore>) {
-        while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.answer(read.id, read.outcome) }
+        while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.respond(read.id, read.outcome) }
         guard isComplete, waiters.hasBarriers else { return }
         for id in waiters.takeBarriers(confirmedUpTo: confirmation.confirmedRound, before: proposals.firstUnchosen) {
-            turn.answer(id, .passed)
+            turn.respond(id, .passed)
         }
     }
 }

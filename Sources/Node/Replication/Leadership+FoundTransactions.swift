@@ -9,18 +9,19 @@ extension Leadership {
     /// more. The partition then continues without any transactions that only such members knew, as it does after the
     /// loss of too many disks.
     mutating func shown(
-        _ register: Found<Register>, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ register: Found<Register>, by index: Int, of replica: inout ReplicaState,
+        in turn: inout Turn<some ReplicaStore>
     ) {
-        if !register.isTold { transactions.outdated |= Electorate.bit(at: index) }
-        guard case .unread(var shown) = transactions.legacy else {
+        if !register.isDefinite { transactions.outdated |= Electorate.bit(at: index) }
+        guard case .unread(var shown) = transactions.inherited else {
             // The transactions in a late member's record may never have been chosen. Unless that record is replaced,
             // they would take effect after any later election in which this member takes part, even long after their
             // clients have given up.
             if register.value?.entries.isEmpty == false { transactions.outdated |= Electorate.bit(at: index) }
             return
         }
-        if register.isTold { shown.updateValue(register.value, forKey: index) }
-        transactions.legacy = .unread(shown)
+        if register.isDefinite { shown.updateValue(register.value, forKey: index) }
+        transactions.inherited = .unread(shown)
         let members = shown.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard
             replica.electorate.meetsEveryWrite(members)
@@ -28,7 +29,7 @@ extension Leadership {
         else { return }
         let newest = shown.values.compactMap { $0 }.max { $0.version < $1.version }
         guard let newest else {
-            transactions.legacy = .settled
+            transactions.inherited = .settled
             return wake(waiters.parkedKeys, of: &replica, in: &turn)
         }
         replica.recent.forget(upTo: newest.version)
@@ -37,10 +38,10 @@ extension Leadership {
         }
         let keys = Set(newest.entries.flatMap { $0.expected.map(\.key) }).sorted()
         if keys.isEmpty {
-            transactions.legacy = replica.electorate.isWriteQuorum(holders) ? .settled : .decided
+            transactions.inherited = replica.electorate.isWriteQuorum(holders) ? .settled : .decided
             if !transactions.isSettled { writeRegister(of: &replica, in: &turn) }
         } else {
-            transactions.legacy = .undecided(newest)
+            transactions.inherited = .undecided(newest)
             transactions.missing = Set(keys)
             transactions.lock(keys)
             decideIfFound(of: &replica, in: &turn)
@@ -50,7 +51,7 @@ extension Leadership {
 
     /// Handles the newest record that a read quorum reported for a locked key.
     mutating func found(
-        _ record: Record?, of key: Key, replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ record: Record?, of key: Key, replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard transactions.missing.remove(key) != nil else { return }
         transactions.found[key] = record
@@ -58,8 +59,8 @@ extension Leadership {
     }
 
     /// Queries the locked keys whose records are still missing, and resolves the transactions once none is missing.
-    mutating func decideIfFound(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard case .undecided(let register) = transactions.legacy, closing == nil else { return }
+    mutating func decideIfFound(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard case .undecided(let register) = transactions.inherited, closing == nil else { return }
         for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
         guard transactions.missing.isEmpty else { return }
         if replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store) {
@@ -68,8 +69,8 @@ extension Leadership {
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
         let found = transactions.found
         transactions.found = [:]
-        transactions.legacy = .decided
-        carryOut(register, found, of: &replica, in: &turn)
+        transactions.inherited = .decided
+        rollForward(register, found, of: &replica, in: &turn)
         _ = transactions.unlock(keys.sorted())
         wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
@@ -78,19 +79,19 @@ extension Leadership {
     ///
     /// A transaction cannot have been chosen if one of its keys was written by a later leader or lacks the expected
     /// version, because the leader that wrote that key had seen every chosen transaction record.
-    private mutating func carryOut(
-        _ register: Register, _ found: [Key: Record], of replica: inout Replica,
+    private mutating func rollForward(
+        _ register: Register, _ found: [Key: Record], of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         var held = found
         var expected: [Key: Version] = [:]
         var written: Set<Key> = []
         for entry in register.entries {
-            let isOutdone = entry.expected.contains { expectation in
+            let isSuperseded = entry.expected.contains { expectation in
                 let version = held[expectation.key]?.version ?? .zero
                 return version.ballot > register.version.ballot || version < expectation.version
             }
-            guard !isOutdone else { continue }
+            guard !isSuperseded else { continue }
             for expectation in entry.expected where expected[expectation.key] == nil {
                 expected[expectation.key] = expectation.version
             }

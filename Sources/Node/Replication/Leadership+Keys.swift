@@ -7,8 +7,8 @@ struct KeyQuery: Sendable {
     let round: UInt64
     /// Whether the leader has queued its own response, which waits for its disk. That response cannot be lost, so it is
     /// sent only once.
-    var hasOwnAnswer = false
-    var answered: Electorate.Set = 0
+    var hasOwnResponse = false
+    var responded: Electorate.Set = 0
     var records: [Int: Record] = [:]
     var sentAt: UInt64
 }
@@ -30,7 +30,7 @@ extension Leadership {
     }
 
     /// Records that the key's newest record is chosen and is in this leader's store.
-    mutating func becameKnown(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func becameKnown(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         knownKeys.insert(key)
         if !queries.isEmpty { queries[key] = nil }
         wake(key, of: &replica, in: &turn)
@@ -38,58 +38,60 @@ extension Leadership {
     }
 
     /// Queries the other members for a key whose local record has failed verification.
-    mutating func foundDamaged(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        knownKeys.markDamaged(key)
+    mutating func foundCorrupt(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        knownKeys.markCorrupt(key)
         query(key, of: &replica, in: &turn)
     }
 
     // MARK: - Querying
 
-    mutating func query(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func query(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard queries[key] == nil, copies[key] == nil else { return }
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: turn.now)
         ask(key, of: &replica, in: &turn)
     }
 
-    private mutating func ask(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func ask(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let query = queries[key] else { return }
-        replica.sendToOthers(.query(round: query.round, key), among: ~query.answered, in: &turn)
-        answerOwnQuery(key, of: &replica, in: &turn)
+        replica.sendToOthers(.query(round: query.round, key), among: ~query.responded, in: &turn)
+        responseOwnQuery(key, of: &replica, in: &turn)
     }
 
-    mutating func answerOwnQuery(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard let query = queries[key], !query.hasOwnAnswer, turn.store.prefetch(key, value: true) else { return }
+    mutating func responseOwnQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard let query = queries[key], !query.hasOwnResponse, turn.store.prefetch(key, value: true) else { return }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record
         case .absent: own = nil
-        case .damaged, .unreadable: return
+        case .corrupt, .unreadable: return
         }
         // As for any member, the leader's own response counts only once the reported record is durable.
         turn.sendWhenDurable(.known(round: query.round, key, own), to: replica.me, replica.header)
-        queries[key]?.hasOwnAnswer = true
+        queries[key]?.hasOwnResponse = true
     }
 
     /// Handles a member's response to a query.
-    mutating func told(
-        _ round: UInt64, _ key: Key, _ record: Record?, by index: Int, of replica: inout Replica,
+    mutating func queryResponded(
+        _ round: UInt64, _ key: Key, _ record: Record?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard queries[key]?.round == round else { return }
         if Electorate.bit(at: index) != mine { queryResponses.note(round, now: turn.now) }
-        queries[key]?.answered |= Electorate.bit(at: index)
+        queries[key]?.responded |= Electorate.bit(at: index)
         queries[key]?.records[index] = record
         guard let query = queries[key] else { return }
-        if !replica.electorate.isReadQuorum(query.answered) {
+        if !replica.electorate.isReadQuorum(query.responded) {
             // A leader whose own record is corrupt cannot respond, but the other members may be enough without it.
-            guard replica.electorate.meetsEveryWrite(query.answered), !turn.store.record(of: key).isTold else { return }
+            guard replica.electorate.meetsEveryWrite(query.responded), !turn.store.record(of: key).isDefinite else {
+                return
+            }
         }
         conclude(key, query, of: &replica, in: &turn)
     }
 
     /// Settles the key after enough members have reported their records.
     private mutating func conclude(
-        _ key: Key, _ query: KeyQuery, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ key: Key, _ query: KeyQuery, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         queries[key] = nil
         // A write of this leader overtook the query; once chosen, it makes the key known.
@@ -101,7 +103,7 @@ extension Leadership {
         guard let best = query.records.values.max(by: { $0.version < $1.version }) else {
             // The key is absent on R members of every set, so no record was ever chosen. A record that a single member
             // may have never counts.
-            markMayLack(key, of: replica.electorate.everyone & ~query.answered)
+            markMayLack(key, of: replica.electorate.everyone & ~query.responded)
             if case .absent = turn.store.version(of: key) {
                 becameKnown(key, of: &replica, in: &turn)
             } else if closing == nil {
@@ -121,14 +123,14 @@ extension Leadership {
     /// Rule 3. A record that is already chosen becomes known. One that was chosen by the previous members of a move is
     /// copied. Any other record is not known to be chosen, and is restamped.
     mutating func settle(
-        _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout Replica,
+        _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         settles(key, best.version, recent: &replica.recent, store: turn.store)
         // This node may have a newer record that was not among the responses and is not chosen. That record must not be
         // returned.
-        let isOutdone = turn.store.version(of: key).value.map { $0 > best.version } ?? false
-        let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isOutdone
+        let isSuperseded = turn.store.version(of: key).value.map { $0 > best.version } ?? false
+        let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isSuperseded
         if !isChosen || holders & mine == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
             lacksSpaceToSync = true
             return postpone(key, of: &replica, now: turn.now)
@@ -139,7 +141,7 @@ extension Leadership {
             }
             markMayLack(key, of: replica.electorate.everyone & ~holders)
             becameKnown(key, of: &replica, in: &turn)
-        } else if replica.electorate.isWriteQuorumOfPrevious(holders), !isOutdone {
+        } else if replica.electorate.isWriteQuorumOfPrevious(holders), !isSuperseded {
             copy(key, best, holders: holders, of: &replica, in: &turn)
         } else if closing == nil {
             propose(key, value: best.value, expiresAt: best.expiresAt, of: &replica, in: &turn)
@@ -147,14 +149,14 @@ extension Leadership {
     }
 
     /// Queries the members again after a delay, because this node cannot store the key's record now.
-    private mutating func postpone(_ key: Key, of replica: inout Replica, now: UInt64) {
+    private mutating func postpone(_ key: Key, of replica: inout ReplicaState, now: UInt64) {
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: now)
     }
 
     // MARK: - Copying
 
     private mutating func copy(
-        _ key: Key, _ record: Record, holders: Electorate.Set, of replica: inout Replica,
+        _ key: Key, _ record: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         copies[key] = KeyCopy(record: record, acks: holders & ~mine, sentAt: turn.now)
@@ -166,10 +168,10 @@ extension Leadership {
 
     /// Handles a member's acknowledgement that the copy is durable.
     mutating func copied(
-        _ key: Key, _ version: Version, by index: Int, of replica: inout Replica,
+        _ key: Key, _ version: Version, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        peers[index].resendWindow.answered()
+        peers[index].resendWindow.responded()
         guard copies[key]?.record.version == version else { return }
         copies[key]?.acks |= Electorate.bit(at: index)
         guard let acks = copies[key]?.acks, replica.electorate.isWriteQuorum(acks) else { return }
@@ -183,14 +185,14 @@ extension Leadership {
 
     /// Resends unacknowledged queries and copies in ascending key order, because the random order of a dictionary would
     /// make runs irreproducible.
-    mutating func tickKeys(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tickKeys(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
         let (now, timeout) = (turn.now, replica.settings.retransmit)
         let due = queries.filter { _, query in
             now >= query.sentAt + timeout && !queryResponses.isQueued(query.round, now: now, timeout: timeout)
         }.keys.sorted()
         for key in due.prefix(2_048) {
-            if let query = queries[key], replica.electorate.meetsEveryWrite(query.answered) {
+            if let query = queries[key], replica.electorate.meetsEveryWrite(query.responded) {
                 // A member cannot respond, perhaps because its record is corrupt. The other responses are enough.
                 conclude(key, query, of: &replica, in: &turn)
             } else {
@@ -201,7 +203,7 @@ extension Leadership {
         if !copies.isEmpty { copyAgain(of: &replica, in: &turn) }
     }
 
-    private mutating func copyAgain(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func copyAgain(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         var round = ResendRound(peers, among: replica.reachable & ~mine, now: turn.now)
         for key in copies.keys.sorted() {
             guard round.open != 0 else { break }

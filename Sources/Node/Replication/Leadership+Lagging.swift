@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// How long this node's disk has been busy with the oldest proposal that it has not stored.
-struct OwnDisk: Sendable {
+struct LocalDiskWait: Sendable {
     var sequence: UInt64 = 0
     var since: UInt64 = 0
     /// The waiting time in milliseconds, as of the last tick.

@@ -3,10 +3,10 @@ import KVProtocols
 /// Rules 3 to 6 for a client's operation: when it may be evaluated, and when the leader may respond.
 extension Leadership {
     mutating func submit(
-        _ id: UInt64, _ operation: Operation, wall: UInt64, of replica: inout Replica,
+        _ id: UInt64, _ operation: Operation, wall: UInt64, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        if let refusal = refusal(of: operation, replica: &replica) { return turn.answer(id, .refused(refusal)) }
+        if let refusal = refusal(of: operation, replica: &replica) { return turn.respond(id, .refused(refusal)) }
         switch operation {
         case .put(let key, let value, let expiresAt, .none)
         where expiresAt != Operation.keptExpiry && !mustYield(key) && !replica.claims.delaysWrites(of: key):
@@ -15,9 +15,9 @@ extension Leadership {
             propose(key, value: nil, expiresAt: 0, operation: id, of: &replica, in: &turn)
         case .barrier:
             // Until every key is known, the store may return records that other members replaced long ago.
-            guard isComplete, transactions.isSettled else { return turn.answer(id, .refused(.electing)) }
+            guard isComplete, transactions.isSettled else { return turn.respond(id, .refused(.electing)) }
             guard !replica.integrity.isQuarantined else {
-                return turn.answer(id, .refused(replica.isAlone ? .failed : .electing))
+                return turn.respond(id, .refused(replica.isAlone ? .failed : .electing))
             }
             waiters.addBarrier(
                 Waiting(
@@ -29,7 +29,7 @@ extension Leadership {
         }
     }
 
-    private func refusal(of operation: Operation, replica: inout Replica) -> Refusal? {
+    private func refusal(of operation: Operation, replica: inout ReplicaState) -> Refusal? {
         if closing != nil { return .electing }
         // Until it knows every key, a leader needs a write quorum for reads too, to prove their records committed.
         if let refusal = replica.quorumRefusal(isWrite: operation.isWrite || !isComplete) { return refusal }
@@ -38,7 +38,7 @@ extension Leadership {
 
     /// Advances a waiting operation as far as possible: evaluates it, or queues it for its key or for a confirmation.
     mutating func proceed(
-        _ taken: consuming Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ taken: consuming Waiting, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         var waiting: Waiting = taken
         if case .transaction(let transaction) = waiting.operation {
@@ -73,7 +73,7 @@ extension Leadership {
     }
 
     private mutating func apply(
-        _ decision: Decision, to waiting: Waiting, _ key: Key, current: Record?, of replica: inout Replica,
+        _ decision: Decision, to waiting: Waiting, _ key: Key, current: Record?, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         switch decision {
@@ -87,7 +87,7 @@ extension Leadership {
             propose(
                 key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
             if case .put(_, _, _, .renewal) = waiting.operation, value == current?.value { proposals.silenceLast() }
-        case .answer(let outcome):
+        case .response(let outcome):
             if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.
             let isUnchosen = proposals.isUncommitted(key) || transactions.held[key] != nil
@@ -112,7 +112,7 @@ extension Leadership {
     /// clock.
     /// - Returns: `true` if the response has to wait for that write.
     private mutating func expireIfDue(
-        _ waiting: Waiting, _ key: Key, _ current: Record?, of replica: inout Replica,
+        _ waiting: Waiting, _ key: Key, _ current: Record?, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) -> Bool {
         guard let current, !current.isTombstone, !current.isLive(at: waiting.wall) else { return false }
@@ -127,11 +127,11 @@ extension Leadership {
     }
 
     func finish(_ waiting: Waiting, _ outcome: Outcome, in turn: inout Turn<some ReplicaStore>) {
-        turn.answer(waiting.id, outcome)
+        turn.respond(waiting.id, outcome)
     }
 
     /// Resumes the operations that waited for this key.
-    mutating func wake(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func wake(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let parked = waiters.takeParked(on: key) else { return }
         // Transactions and single-key writes block each other, so they take turns in groups. In order of arrival, each
         // change between the two kinds would cost a sync.
@@ -148,7 +148,7 @@ extension Leadership {
         for waiting in second { proceed(waiting, of: &replica, in: &turn) }
     }
 
-    mutating func wakeUnreserved(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func wakeUnreserved(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         while case let keys = reservation.takeReleased(), !keys.isEmpty { wake(keys, of: &replica, in: &turn) }
     }
 
@@ -156,8 +156,8 @@ extension Leadership {
 
     /// Immediately rejects all waiting operations, because too few members are reachable to serve them. Proposed writes
     /// stay undecided until their timeout, because a disconnected member may return.
-    mutating func refuseWaiting(_ refusal: Refusal, in turn: inout Turn<some ReplicaStore>) {
-        for id in waiters.ids { turn.answer(id, .refused(refusal)) }
+    mutating func rejectWaiting(_ refusal: Refusal, in turn: inout Turn<some ReplicaStore>) {
+        for id in waiters.ids { turn.respond(id, .refused(refusal)) }
         waiters = WaitingOperations()
         reservation = KeyReservation()
     }
@@ -165,13 +165,13 @@ extension Leadership {
     /// Responds to the operations that have timed out. Proposals and transactions continue without their clients.
     mutating func cancel(_ ids: Set<UInt64>, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for (id, acks) in proposals.abandon(ids) {
-            turn.answer(id, .unknown(acked: electorate.count(acks), required: electorate.writeQuorum))
+            turn.respond(id, .unknown(acked: electorate.count(acks), required: electorate.writeQuorum))
         }
-        for id in transactions.abandon(ids) { turn.answer(id, .unknown(acked: 0, required: electorate.writeQuorum)) }
+        for id in transactions.abandon(ids) { turn.respond(id, .unknown(acked: 0, required: electorate.writeQuorum)) }
         if let owner = reservation.owner, ids.contains(owner) { reservation.release() }
         for (id, key) in waiters.remove(ids) {
-            let isDamaged = key.map { knownKeys.isDamaged($0) } ?? false
-            turn.answer(id, .refused(isDamaged ? .failed : .timeout))
+            let isCorrupt = key.map { knownKeys.isCorrupt($0) } ?? false
+            turn.respond(id, .refused(isCorrupt ? .failed : .timeout))
             if let key, !waiters.hasParked(on: key) { forgetQuery(key) }
         }
     }
@@ -179,7 +179,7 @@ extension Leadership {
     /// Drops the query for a key that no longer has waiting operations. Otherwise a member that cannot respond would be
     /// queried forever.
     private mutating func forgetQuery(_ key: Key) {
-        guard !knownKeys.isDamaged(key), sync?.unsettled.contains(key) != true else { return }
+        guard !knownKeys.isCorrupt(key), sync?.unsettled.contains(key) != true else { return }
         queries[key] = nil
     }
 }

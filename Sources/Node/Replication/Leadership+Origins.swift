@@ -23,7 +23,7 @@ extension Leadership {
     }
 
     /// Must be called with the versions of a key that the members had when this node was elected, or have now.
-    func learn(_ key: Key, held: [(Int, Version)], of replica: inout Replica) {
+    func learn(_ key: Key, held: [(Int, Version)], of replica: inout ReplicaState) {
         guard let me = replica.electorate.index(of: replica.me) else { return }
         let highest = held.filter { $0.0 != me && $0.1.ballot < ballot }.map(\.1).max() ?? .zero
         if let before = replica.recent.unseen.unread[key] {

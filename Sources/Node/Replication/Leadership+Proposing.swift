@@ -5,7 +5,7 @@ extension Leadership {
     /// Assigns a version to a record and sends it to all members, in parallel with this node's own disk write.
     mutating func propose(
         _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, number: Int64? = nil,
-        of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let sequence = proposals.next
         let origin = origin(of: key, isClients: operation != nil, recent: &replica.recent, store: turn.store)
@@ -21,7 +21,7 @@ extension Leadership {
     /// Replaces an expired record with a tombstone. The tombstone keeps the expiry time, so that watchers can see why
     /// the value is gone.
     mutating func proposeExpiry(
-        of key: Key, at expiresAt: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        of key: Key, at expiresAt: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         expirations[proposals.next] = Expiration(
             key: key, expiresAt: expiresAt, value: turn.store.record(of: key).value?.value)
@@ -30,7 +30,7 @@ extension Leadership {
 
     /// Sends a record that is already among the proposals to the other members, and stores it locally.
     mutating func sendOut(
-        _ key: Key, _ record: Record, _ origin: RecentRecords.Origin, of replica: inout Replica,
+        _ key: Key, _ record: Record, _ origin: RecentRecords.Origin, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         proposals.markInFlight(key, record.version.sequence)
@@ -41,20 +41,20 @@ extension Leadership {
 
     /// Handles a member's vote that the proposal is durable. A write quorum of votes makes it chosen.
     mutating func accepted(
-        _ sequence: UInt64, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ sequence: UInt64, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let acks = proposals.acknowledge(sequence, by: Electorate.bit(at: index)) else { return }
-        peers[index].resendWindow.answered()
+        peers[index].resendWindow.responded()
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(acks) {
             chosen(sequence, of: &replica, in: &turn)
         }
         if acks == replica.electorate.everyone {
-            trimFlights(of: replica, now: turn.now)
+            trimProposals(of: replica, now: turn.now)
         }
     }
 
     private mutating func chosen(
-        _ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let flight = proposals[sequence]
         let version = Version(ballot: ballot, sequence: sequence)
@@ -64,7 +64,7 @@ extension Leadership {
         }
         if log == nil {
             proposals.dropRecord(sequence)
-        } else if tellOfChosen() {
+        } else if logChosenChanges() {
             turn.output.hasNews = true
         }
         if flight.key.isRegister {
@@ -73,7 +73,7 @@ extension Leadership {
         }
         if let id = flight.operation {
             let electorate = replica.electorate
-            turn.answer(
+            turn.respond(
                 id,
                 .written(
                     version, acks: electorate.count(flight.acks), required: electorate.writeQuorum,
@@ -95,7 +95,7 @@ extension Leadership {
 
     /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` that only a quorum has.
     /// When it drops one of those, it records which members may need a walk.
-    mutating func trimFlights(of replica: borrowing Replica, now: UInt64) {
+    mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
         let recently: UInt64 = now - min(now, replica.settings.retransmit)
         // A transaction is reported to watchers once all its writes are chosen, so its first writes are retained until
@@ -109,7 +109,7 @@ extension Leadership {
     }
 
     /// Resends unacknowledged proposals to the reachable members, a bounded number per tick.
-    mutating func resendFlights(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func resendProposals(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !proposals.retained.isEmpty else { return }
         var round = ResendRound(peers, among: replica.reachable & ~mine, now: turn.now)
         var last: [Key: UInt64]?
@@ -158,7 +158,7 @@ extension Leadership {
     /// A superseded proposal is never resent, because it would replace the newer record on a member where that record
     /// is corrupt. A member that stored the newer record would not store the older one, so its vote counts for both.
     private mutating func inherit(
-        _ sequence: UInt64, from newer: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         proposals.acknowledge(sequence, by: proposals.acks(of: newer))
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(proposals.acks(of: sequence)) {

@@ -3,7 +3,7 @@ import KVProtocols
 /// Rule 7 for recent changes. Each participant reports its exact state at the time of its promise. Since then, only
 /// this leader has changed anything, and its own changes are known or in flight.
 extension Leadership {
-    mutating func compareRecent(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func compareRecent(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~mine, others != 0,
             let me = replica.electorate.index(of: replica.me),
             let own = replica.recentVersions(buckets: sync.buckets, keys: [], asOf: ballot, store: turn.store)
@@ -12,7 +12,7 @@ extension Leadership {
         askForRecentVersions(of: &replica, in: &turn)
     }
 
-    func askForRecentVersions(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    func askForRecentVersions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, let comparison = sync.comparison else { return }
         for (index, node) in replica.electorate.nodes.enumerated()
         where comparison.waiting & Electorate.bit(at: index) != 0 {
@@ -26,18 +26,19 @@ extension Leadership {
     /// Handles a participant's recent versions. They are `nil` if it has restarted, or has had so many changes since
     /// its promise that it can no longer report them.
     mutating func recentVersionsFound(
-        _ answer: RecentVersions?, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ response: RecentVersions?, by index: Int, of replica: inout ReplicaState,
+        in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync, var comparison = sync.comparison, comparison.waiting & Electorate.bit(at: index) != 0 else {
             return
         }
-        guard let answer, comparison.take(answer, by: index) else {
+        guard let response, comparison.take(response, by: index) else {
             return beginWalk(sync.buckets, of: &replica, in: &turn)
         }
         self.sync?.comparison = comparison
         guard comparison.waiting == 0 else { return }
         if comparison.listed == nil {
-            askForTheRest(comparison, of: &replica, in: &turn)
+            requestRemainingVersions(comparison, of: &replica, in: &turn)
         } else {
             subtract(comparison, of: &replica, in: &turn)
         }
@@ -45,8 +46,8 @@ extension Leadership {
 
     /// Requests from each participant its versions of the keys that only other participants listed. With two
     /// participants, no such keys remain.
-    private mutating func askForTheRest(
-        _ comparison: RecentComparison, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+    private mutating func requestRemainingVersions(
+        _ comparison: RecentComparison, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         var comparison = comparison
         comparison.beginSecondRound()
@@ -66,7 +67,7 @@ extension Leadership {
     /// Subtracts the listed keys from the digests, once every participant's version of each is known. Buckets whose
     /// remainders still differ are walked.
     private mutating func subtract(
-        _ comparison: RecentComparison, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ comparison: RecentComparison, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync else { return }
         let (listed, differing) = comparison.subtract(in: sync.buckets, seed: turn.store.digestSeed)
@@ -77,7 +78,7 @@ extension Leadership {
     }
 
     /// Settles the listed keys, as many at a time as the window allows; then walks the remaining buckets.
-    mutating func compareListed(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func compareListed(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let walking = sync?.walking, sync?.isWalking == false, sync?.comparison == nil else { return }
         self.sync?.isComparing = true
         while let unsettled = self.sync?.unsettled.count, unsettled < replica.settings.syncWindow,

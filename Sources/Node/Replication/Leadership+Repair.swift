@@ -3,7 +3,7 @@ import KVProtocols
 /// The second half of rule 7: the leader repairs members outside the quorum by copying records to them, one member at a
 /// time. `Repair` holds the progress.
 extension Leadership {
-    mutating func tickRepair(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tickRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard isComplete, closing == nil else { return }
         if repair == nil, replica.mayBeginRepair { startRepair(of: &replica, in: &turn) }
         if let repair, turn.now >= repair.sentAt + replica.settings.resendTimeout(bytes: repair.bytes) {
@@ -18,7 +18,7 @@ extension Leadership {
     /// Resends the copies that the member has not acknowledged. Keys that have since been written are examined again
     /// instead, so that an acknowledgement of the original message covers everything that remains in the page.
     private mutating func copyPagesAgain(
-        _ repair: Repair, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ repair: Repair, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard !repair.pages.isEmpty else { return }
         let member = Electorate.bit(at: repair.member)
@@ -42,7 +42,7 @@ extension Leadership {
         round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
     }
 
-    private mutating func startRepair(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func startRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let reachable = replica.reachable & ~mine
         let member = peers.indices.first { index in
             peers[index].hasPromised && peers[index].lackingBuckets != 0 && reachable & Electorate.bit(at: index) != 0
@@ -69,7 +69,7 @@ extension Leadership {
     }
 
     /// Sends the next request to the member, or repeats the current one.
-    private mutating func ask(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func ask(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let repair else { return }
         let question: Message
         if let keys = repair.asked {
@@ -88,7 +88,7 @@ extension Leadership {
     /// Each write that this node has made since the request is either among those versions or has not reached the
     /// member. This node's side of the comparison is taken as of the request.
     mutating func repairVersionsFound(
-        _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout Replica,
+        _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard let repair, repair.round == round, repair.member == index, let asked = repair.asked else { return }
@@ -104,7 +104,7 @@ extension Leadership {
     }
 
     mutating func walkedForRepair(
-        _ round: UInt64, _ theirs: WalkPage, by index: Int, of replica: inout Replica,
+        _ round: UInt64, _ theirs: WalkPage, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard let repair, repair.round == round, repair.member == index, !repair.isWalked, repair.asked == nil,
@@ -119,7 +119,7 @@ extension Leadership {
     /// Records the keys in which this node's next page differs from the member's. They are repaired as the window
     /// allows. Records written during the repair reach the member as ordinary proposals.
     private mutating func comparePage(
-        _ theirs: WalkPage, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ theirs: WalkPage, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let repair,
             case .intact(let ours) = replica.integrity.walk(
@@ -142,7 +142,7 @@ extension Leadership {
 
     // MARK: - Copying
 
-    mutating func continueRepair(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func continueRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = Repair.Window(replica.settings, isCalm: replica.isCalm)
         guard repair?.isHalfEmpty(window) == true else { return }
         repairListed(window, of: &replica, in: &turn)
@@ -164,7 +164,7 @@ extension Leadership {
 
     /// Repairs the keys that are known to differ, as far as the window allows.
     private mutating func repairListed(
-        _ window: Repair.Window, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ window: Repair.Window, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let member = repair?.member else { return }
         var proposed = 0
@@ -208,7 +208,7 @@ extension Leadership {
 
     /// Decides how to repair one key. The caller sends any record that the member lacks.
     private mutating func repairKey(
-        _ key: Key, their: Version?, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ key: Key, their: Version?, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) -> KeyRepair {
         guard let member = repair?.member, !proposals.isInFlight(key) else { return .nothing }
         guard !isLocked(key) else {
@@ -230,8 +230,8 @@ extension Leadership {
         case .unreadable:
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing
-        case .damaged:
-            foundDamaged(key, of: &replica, in: &turn)
+        case .corrupt:
+            foundCorrupt(key, of: &replica, in: &turn)
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing
         }
@@ -247,7 +247,7 @@ extension Leadership {
     // MARK: - Comparing digests while idle
 
     /// Periodically requests the other members' digests, when nothing is in flight that could make them differ.
-    private mutating func compareDigests(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func compareDigests(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard isQuiet, turn.now >= comparedAt + 16 * replica.settings.electionTimeout else { return }
         comparedAt = turn.now
         replica.sendToOthers(.digest(round: proposals.next), in: &turn)

@@ -4,7 +4,7 @@ import KVProtocols
 extension Leadership {
     /// Starts the sync once enough members have promised to prove a record chosen, and no reachable member is missing.
     /// If enough of their digests match, no sync is needed.
-    mutating func startSyncIfPossible(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func startSyncIfPossible(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !isComplete, sync == nil else { return }
         var promised: Electorate.Set = 0
         for (index, peer) in peers.enumerated() where peer.hasPromised { promised |= Electorate.bit(at: index) }
@@ -43,7 +43,7 @@ extension Leadership {
 
     /// Restarts the sync without a member that has disconnected.
     mutating func restartSync(
-        without node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        without node: NodeID, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let index = replica.electorate.index(of: node) else { return }
         abandonRepair(of: index)
@@ -52,7 +52,7 @@ extension Leadership {
 
     /// Handles a member that cannot attest the requested page of a walk. The walk continues without it if the remaining
     /// members are enough.
-    mutating func abstained(_ index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func abstained(_ index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         abandonRepair(of: index)
         peers[index].repairableAt = turn.now + 4 * replica.settings.electionTimeout
         let member = Electorate.bit(at: index)
@@ -72,7 +72,8 @@ extension Leadership {
         self.repair = nil
     }
 
-    private mutating func restart(_ sync: Sync, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func restart(_ sync: Sync, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
+    {
         self.sync = nil
         for index in peers.indices where sync.participants & ~mine & Electorate.bit(at: index) != 0 {
             peers[index].lackingBuckets |= sync.buckets
@@ -82,7 +83,7 @@ extension Leadership {
 
     /// Handles a promise that arrives after this node was elected.
     mutating func promised(
-        _ digest: PartitionDigest, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ digest: PartitionDigest, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard !peers[index].hasPromised else { return }
         peers[index].promised(digest, differing: digestBefore.differing(from: digest))
@@ -93,14 +94,14 @@ extension Leadership {
 
     /// Compares every key of these buckets on all participants.
     mutating func beginWalk(
-        _ buckets: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ buckets: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         sync?.beginWalk(buckets, round: replica.newWalkRound(), now: turn.now)
         if buckets != 0 { askForPages(of: &replica, in: &turn) }
     }
 
     mutating func askForPages(
-        among members: Electorate.Set = .max, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        among members: Electorate.Set = .max, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync else { return }
         let question = Message.walk(round: sync.round, buckets: sync.walking, after: sync.after)
@@ -121,7 +122,7 @@ extension Leadership {
 
     /// Handles a participant's page of versions.
     mutating func walked(
-        _ page: WalkPage, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ page: WalkPage, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync, sync.isWalking, !sync.isWalked, sync.participants & Electorate.bit(at: index) != 0 else {
             return
@@ -132,7 +133,7 @@ extension Leadership {
 
     /// Once every page has arrived, compares the versions in the key range that all pages cover, settles the
     /// differences and requests the next pages.
-    private mutating func comparePages(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func comparePages(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
         guard let unsettled = sync?.unsettled.count, unsettled < window,
             let pages = sync?.takePages(replica.electorate, leader: mine, peers: peers)
@@ -158,7 +159,7 @@ extension Leadership {
     /// Rule 3 applied to versions alone. The value comes from this node's store if that has the newest version,
     /// otherwise from a query.
     mutating func compare(
-        _ listed: Sync.Listed, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ listed: Sync.Listed, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let (key, held) = (listed.key, listed.held)
         learn(key, held: held, of: &replica)
@@ -193,21 +194,21 @@ extension Leadership {
 
     // MARK: - Completing the sync
 
-    mutating func settledInSync(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func settledInSync(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard sync != nil, sync?.unsettled.remove(key) != nil, sync?.isComparing == false else { return }
         compareListed(of: &replica, in: &turn)
         comparePages(of: &replica, in: &turn)
         completeIfSettled(of: &replica, in: &turn)
     }
 
-    mutating func completeIfSettled(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func completeIfSettled(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, sync.isWalked, !sync.isComparing, sync.unsettled.isEmpty else { return }
         self.sync = nil
         // The participants now have the same records, except where `markMayLack` recorded a difference.
         complete(of: &replica, in: &turn)
     }
 
-    private mutating func complete(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func complete(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !isComplete else { return }
         knownKeys.complete()
         replica.recent.complete()
@@ -215,7 +216,7 @@ extension Leadership {
         releaseReads(in: &turn)
     }
 
-    mutating func tickSync(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tickSync(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync else { return }
         let isDue = turn.now >= sync.sentAt + replica.settings.retransmit
         if !sync.isWalked, isDue {

@@ -6,7 +6,7 @@ extension Leadership {
     private static let tombstoneBatch = 4_096
 
     /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
-    mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing Replica, now: UInt64) {
+    mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing ReplicaState, now: UInt64) {
         let dueAt = now + replica.settings.electionTimeout / 2
         // While a member is down, candidates would pile up in every partition.
         let isPilingUp = !mayCollect(of: replica) && tombstones.hasDue(256, now: now)
@@ -14,7 +14,7 @@ extension Leadership {
     }
 
     /// Whether tombstones may be purged now. All members must be reachable, and the membership must not be changing.
-    private func mayCollect(of replica: borrowing Replica) -> Bool {
+    private func mayCollect(of replica: borrowing ReplicaState) -> Bool {
         guard isComplete, closing == nil, transactions.isSettled, !replica.state.membership.isJoint,
             !replica.integrity.isQuarantined
         else { return false }
@@ -25,8 +25,8 @@ extension Leadership {
     ///
     /// The search runs once per leadership, and again if a tombstone could not be queued. This leader's own deletes
     /// become candidates without a search. The search proceeds slowly until it finds tombstones.
-    mutating func tickTombstoneSearch(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch, turn.store.hasTimeForScans else {
+    mutating func tickTombstoneSearch(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard mayCollect(of: replica), repair == nil, tombstones.hasSpaceForSearch, turn.store.hasTimeForScans else {
             return
         }
         guard search.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
@@ -39,7 +39,7 @@ extension Leadership {
 
     /// Queries the members for the candidates that are due, and purges those that every member has. Each purge costs
     /// the members a disk sync, so small batches wait for more candidates.
-    mutating func collectTombstones(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func collectTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
         // The next purge epoch would fence the `purge` messages that are still waiting for the disk.
@@ -74,7 +74,7 @@ extension Leadership {
     /// The purge epoch is durably incremented before any member is sent `purge`. It fences delayed duplicates of the
     /// purged records.
     private mutating func purge(
-        _ ready: [(Key, Version)], of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ ready: [(Key, Version)], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         replica.state.purgeEpoch += 1
         turn.store.save(replica.state)

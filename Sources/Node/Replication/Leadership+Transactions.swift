@@ -10,7 +10,7 @@ extension Leadership {
     /// It waits for in-flight writes and unknown keys, one at a time, and holds no locks while it waits. It need not
     /// wait for other transactions: it may depend on their writes, because the transaction record lists it after them.
     mutating func proceed(
-        _ waiting: Waiting, _ transaction: Transaction, of replica: inout Replica,
+        _ waiting: Waiting, _ transaction: Transaction, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard let first = transaction.keys.first else { return finish(waiting, .transacted(true, []), in: &turn) }
@@ -24,7 +24,7 @@ extension Leadership {
         let isWrite = transaction.isWrite
         for key in transaction.keys {
             // Operations that have waited longer would otherwise starve.
-            guard !isWrite || hasReserved || !isBuiltOn(key) || !waiters.hasParked(on: key) else {
+            guard !isWrite || hasReserved || !isLockedByTransaction(key) || !waiters.hasParked(on: key) else {
                 return waiters.park(waiting, on: key)
             }
             guard transactions.held[key] == nil else { continue }
@@ -60,27 +60,27 @@ extension Leadership {
     }
 
     /// Whether an unchosen transaction names the key.
-    private func isBuiltOn(_ key: Key) -> Bool { transactions.locks[key] != nil }
+    private func isLockedByTransaction(_ key: Key) -> Bool { transactions.locks[key] != nil }
 
     /// Writes tombstones for a transaction's expired keys. A key that the transaction treats as absent must stay
     /// absent, regardless of another leader's clock.
     private mutating func expire(
-        _ expired: [(key: Key, value: Record)], _ waiting: Waiting, of replica: inout Replica,
+        _ expired: [(key: Key, value: Record)], _ waiting: Waiting, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard closing == nil, replica.quorumRefusal(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
         // The deletes share a sync. They count as waiting operations, so they must leave capacity for other clients.
-        let room = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
-        let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(room)
+        let capacity = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
+        let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(capacity)
         waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
         for (key, record) in idle { proposeExpiry(of: key, at: record.expiresAt, of: &replica, in: &turn) }
     }
 
     private mutating func decide(
         _ waiting: Waiting, _ transaction: Transaction, _ records: [Key: Record], unchosen: Key?,
-        of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let holds = transaction.tests.allSatisfy { test in
             test.holds(for: records[test.key].flatMap { $0.isTombstone ? nil : $0 })
@@ -98,9 +98,9 @@ extension Leadership {
                 if writes.isEmpty { writes.reserveCapacity(operations.count) }
                 writes.append(KeyRecord(key: key, record: record))
                 outcomes.append(.written(version, acks: 0, required: 0, value: number))
-            case .answer(.notANumber(let current)):
+            case .response(.notANumber(let current)):
                 return show(.notANumber(current: current), to: waiting, unchosen: unchosen, in: &turn)
-            case .answer(let outcome): outcomes.append(outcome)
+            case .response(let outcome): outcomes.append(outcome)
             }
         }
         let outcome = Outcome.transacted(holds, outcomes)
@@ -128,7 +128,7 @@ extension Leadership {
 
     /// - Parameter entry: its writes must have the next sequence numbers, in order.
     mutating func begin(
-        _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout Replica,
+        _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         let first = proposals.next
@@ -148,7 +148,7 @@ extension Leadership {
 
     /// Only one transaction record is in flight at a time. Transactions that begin while it is in flight are batched
     /// into the next one.
-    mutating func writeRegister(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func writeRegister(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !transactions.isInFlight else { return }
         transactions.isInFlight = true
         transactions.outdated = 0
@@ -172,12 +172,12 @@ extension Leadership {
     /// Called when the newest transaction record is on a write quorum, which makes every transaction that it lists
     /// chosen.
     mutating func registerChosen(
-        acks: Electorate.Set, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        acks: Electorate.Set, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         transactions.isInFlight = false
         transactions.lastChosen = transactions.register
-        transactions.legacy = .settled
-        transactions.restedAt = turn.now
+        transactions.inherited = .settled
+        transactions.idleSince = turn.now
         turn.output.statusChanged = true
         var free: [Key] = []
         var released: [Range<UInt64>] = []
@@ -192,7 +192,7 @@ extension Leadership {
                 released.append(open.writes)
             }
             if let operation = open.operation {
-                turn.answer(operation, open.outcome.stored(on: acks, replica.electorate))
+                turn.respond(operation, open.outcome.stored(on: acks, replica.electorate))
             }
             free += transactions.unlock(open.entry.expected.map(\.key))
         }
@@ -202,8 +202,9 @@ extension Leadership {
     }
 
     /// Proposes a write of a chosen transaction.
-    private mutating func release(_ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>)
-    {
+    private mutating func release(
+        _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
         guard let record = proposals[sequence].record else { return }
         let key = proposals[sequence].key
         if transactions.held[key]?.version == record.version { transactions.held[key] = nil }
@@ -215,10 +216,12 @@ extension Leadership {
 
     /// Sends `apply` for these writes. A member that lacks the transaction record does not respond, and gets the writes
     /// when they are resent.
-    private func sendMarkers(for writes: [Range<UInt64>], of replica: Replica, in turn: inout Turn<some ReplicaStore>) {
+    private func sendMarkers(
+        for writes: [Range<UInt64>], of replica: ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
         // The sync is not delayed if watchers wait for the writes. Nor is it delayed for many writes: the next
         // transaction record lists them again until they are chosen, which would cost more than a sync.
-        let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.patientBytes
+        let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.delayedSyncLimitBytes
         for sequences in writes {
             replica.sendToOthers(.apply(sequences, mayWait: mayWait), in: &turn)
             turn.sendWhenDurable(.applied(sequences), to: replica.me, replica.header)
@@ -226,11 +229,11 @@ extension Leadership {
         turn.output.mayWait = mayWait
     }
 
-    private static let patientBytes: Int = 96 << 10
+    private static let delayedSyncLimitBytes: Int = 96 << 10
 
-    mutating func wake(_ keys: [Key], of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func wake(_ keys: [Key], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         for key in keys where !isLocked(key) {
-            if knownKeys.isDamaged(key), !proposals.isInFlight(key) { query(key, of: &replica, in: &turn) }
+            if knownKeys.isCorrupt(key), !proposals.isInFlight(key) { query(key, of: &replica, in: &turn) }
             wake(key, of: &replica, in: &turn)
         }
     }
@@ -238,10 +241,10 @@ extension Leadership {
     /// Called when a transaction's write is chosen. After its last write, the transaction is finished, and the next
     /// transaction record omits it.
     mutating func written(
-        _ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard transactions.finishWrite(sequence) else { return }
-        transactions.restedAt = turn.now
+        transactions.idleSince = turn.now
         // Other transactions wait for space in the transaction record. Only as many are woken as fit.
         guard !transactions.isFull, var queue = waiters.takeParked(on: .register) else { return }
         var woken = 0
@@ -255,16 +258,16 @@ extension Leadership {
 
     /// Writes an empty transaction record after an idle period. This allows purging the tombstones that the last one
     /// names, and saves the next leader from querying its keys.
-    mutating func tickTransactions(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tickTransactions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         decideIfFound(of: &replica, in: &turn)
         guard transactions.isSettled, transactions.open.isEmpty,
             transactions.outdated != 0 || transactions.register?.entries.isEmpty == false,
-            turn.now >= transactions.restedAt + Self.restMilliseconds, closing == nil
+            turn.now >= transactions.idleSince + Self.idleMilliseconds, closing == nil
         else { return }
         writeRegister(of: &replica, in: &turn)
     }
 
-    private static let restMilliseconds: UInt64 = 1_000
+    private static let idleMilliseconds: UInt64 = 1_000
 
     // MARK: - Ending the leadership
 
@@ -285,7 +288,7 @@ extension Leadership {
     func endTransactions(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for open in transactions.open where !open.isChosen {
             guard let operation = open.operation else { continue }
-            turn.answer(
+            turn.respond(
                 operation, open.isListed ? .unknown(acked: 0, required: electorate.writeQuorum) : .refused(refusal))
         }
     }

@@ -10,26 +10,26 @@ extension Leadership {
     }
 
     /// With a read quorum of one, reads exchange no message that could carry a claim.
-    private func asksPeers(_ replica: borrowing Replica) -> Bool {
+    private func asksPeers(_ replica: borrowing ReplicaState) -> Bool {
         replica.verifiesReads && !replica.electorate.isReadQuorum(mine) && !replica.integrity.isQuarantined
     }
 
     /// Claims the versions of the operation's keys, once. Many keys take several rounds, so that no replica spends a
     /// long turn on them. Returns whether the operation was queued to wait for the response to a claim.
     mutating func awaitsClaim(
-        _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout Replica
+        _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {
         guard waiting.claimedKeys < keys.count, asksPeers(replica) else { return false }
         let round = confirmation.nextRound
         if waiting.claimedIn == 0 { waiting.claimedIn = round }
         let isWrite = waiting.operation.isWrite
-        var (isVerified, room): (Bool, Int) = (true, replica.settings.claimKeys)
+        var (isVerified, capacity): (Bool, Int) = (true, replica.settings.claimKeys)
         for key in keys.dropFirst(waiting.claimedKeys) {
             waiting.claimedKeys += 1
             let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
             guard !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) else { continue }
-            (isVerified, room) = (false, room - 1)
-            if room <= 0 { break }
+            (isVerified, capacity) = (false, capacity - 1)
+            if capacity <= 0 { break }
         }
         guard !isVerified else { return false }
         waiting.round = confirmation.request()
@@ -39,12 +39,12 @@ extension Leadership {
 
     /// Reads the key's newest record for an operation.
     mutating func lookUp(
-        _ key: Key, for waiting: Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ key: Key, for waiting: Waiting, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) -> Lookup {
         let found = turn.store.record(of: key)
-        guard found.isTold else {
+        guard found.isDefinite else {
             waiters.park(waiting, on: key)
-            foundDamaged(key, of: &replica, in: &turn)
+            foundCorrupt(key, of: &replica, in: &turn)
             return .deferred
         }
         let record = found.value
@@ -66,17 +66,17 @@ extension Leadership {
     }
 
     /// The last round that has a response from every replica that could confirm a claim.
-    func roundAnsweredByAll(of replica: borrowing Replica) -> UInt64 {
+    func roundRespondedByAll(of replica: borrowing ReplicaState) -> UInt64 {
         let others = replica.reachable & ~mine
         var lowest = confirmation.confirmedRound
         for index in peers.indices where others & Electorate.bit(at: index) != 0 && isInSync(index) {
-            lowest = min(lowest, confirmation.lastRound(answeredBy: index))
+            lowest = min(lowest, confirmation.lastRound(respondedBy: index))
         }
         return lowest
     }
 
     /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
-    mutating func tickVerification(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tickVerification(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         replica.claims.close(abandoningUpTo: min(confirmation.confirmedRound, (routing.firstWithheldRound ?? .max) - 1))
         if routing.isOverdue(now: turn.now) { sendWithheldRounds(of: &replica, in: &turn) }
         releaseConfirmed(of: &replica, in: &turn)

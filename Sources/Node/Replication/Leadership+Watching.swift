@@ -23,15 +23,16 @@ public enum Changes: Hashable, Sendable {
 extension Leadership {
     /// See `PartitionMachine.changes`.
     mutating func changes(
-        after version: Version?, prefix: [UInt8], limit: Int, of replica: inout Replica, now: UInt64,
+        after version: Version?, prefix: [UInt8], limit: Int, of replica: inout ReplicaState, now: UInt64,
         store: some ReplicaStore
     ) -> Changes {
         guard isComplete, transactions.isSettled else { return .notYet }
         beginLog(now: now)
         log?.watch(prefix, now: now)
-        if let version, version.ballot > ballot, let answer = doubt(version, beacon: replica.settings.beacon, now: now)
+        if let version, version.ballot > ballot,
+            let response = doubt(version, beacon: replica.settings.beacon, now: now)
         {
-            return answer
+            return response
         }
         // Only numbers are read from the log. While a copy of the log exists, its next change would copy all entries.
         guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
@@ -46,7 +47,7 @@ extension Leadership {
             case .absent:
                 let isPending = replica.logTransfer.isPending(replica.electorate, lost: replica.lost)
                 return isPending && now < since + LogTransfer.timeout ? .notYet : .lost(upTo: newest)
-            case .damaged, .unreadable: return .notYet
+            case .corrupt, .unreadable: return .notYet
             case .found: break
             }
         }
@@ -75,10 +76,10 @@ extension Leadership {
     /// Recovers the changes between `version` and the start of the log from the recent changes that this node stored as
     /// a follower. The result is `.absent` if one may be missing, or there are too many.
     private mutating func recover(
-        after version: Version, downFrom floor: Version, of replica: inout Replica, store: some ReplicaStore
+        after version: Version, downFrom floor: Version, of replica: inout ReplicaState, store: some ReplicaStore
     ) -> Found<Void> {
         let recent = replica.recent
-        guard recent.isWhole(after: version, under: ballot) else { return .absent }
+        guard recent.hasAllChanges(after: version, under: ballot) else { return .absent }
         let changed = recent.changed(after: version)
         guard changed.reduce(0, { $0 + $1.versions.count }) <= ChangeLog.maximumEntries else { return .absent }
         let kept = recent.records.kept(after: version)
@@ -89,7 +90,7 @@ extension Leadership {
             switch self.entries(change.key, change.versions, kept: kept, of: &replica, store: store) {
             case .found(let all): entries = all
             case .absent: return .absent
-            case .damaged: return .damaged
+            case .corrupt: return .corrupt
             case .unreadable: return .unreadable
             }
             guard let chosen = chosen(of: entries, me: replica.me) else { return .absent }
@@ -104,7 +105,7 @@ extension Leadership {
     /// The records for these versions of one key, in ascending order. They come from `kept`, and the newest may come
     /// from the store. The result is `.absent` if one is no longer available.
     private func entries(
-        _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout Replica,
+        _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout ReplicaState,
         store: some ReplicaStore
     ) -> Found<[RecentRecords.Entry]> {
         var entries: [RecentRecords.Entry] = []
@@ -123,7 +124,7 @@ extension Leadership {
                 let record = Record(key: key, version: version, value: nil)
                 entries.append(RecentRecords.Entry(record: record, origin: .unknown))
             case .found: return .absent
-            case .damaged: return .damaged
+            case .corrupt: return .corrupt
             case .unreadable: return .unreadable
             }
         }
@@ -172,7 +173,7 @@ extension Leadership {
     }
 
     /// Starts the log before the first proposal, so that it can continue the previous leader's.
-    mutating func expectLog(of replica: inout Replica) {
+    mutating func expectLog(of replica: inout ReplicaState) {
         replica.logTransfer.follow(ballot)
         guard replica.logTransfer.isEnabled else { return }
         beginLog(now: since)
@@ -180,12 +181,12 @@ extension Leadership {
         inheritLog(of: &replica)
     }
 
-    mutating func inheritLog(of replica: inout Replica) {
+    mutating func inheritLog(of replica: inout ReplicaState) {
         if let history = replica.logTransfer.takeHistory(replica.electorate) { log?.inherit(history, under: ballot) }
     }
 
     /// Keeps the log for the next leader, unless a proposal that is not in it could still be committed.
-    func retireLog(of replica: inout Replica) {
+    func retireLog(of replica: inout ReplicaState) {
         guard replica.logTransfer.isEnabled, let log, !log.isProvisional, log.next == proposals.next else { return }
         // The limit shrinks with the number of partitions, whose logs all share the links during a shutdown.
         replica.logTransfer.retire(
@@ -195,7 +196,7 @@ extension Leadership {
 
     /// Appends the chosen changes that have no gap before them to the log. A transaction's changes are appended once
     /// all of them are chosen. Returns whether there were any.
-    mutating func tellOfChosen() -> Bool {
+    mutating func logChosenChanges() -> Bool {
         guard let first = log?.next else { return false }
         var start = first
         while start < proposals.firstUnchosen {

@@ -14,7 +14,7 @@ struct Leadership: Sendable {
     var closing: Closing?
     /// See `PartitionMachine.delayClosing`.
     var isClosingDelayed = false
-    /// Whether the leader has had to postpone a write since the last tick; see `Replica.mustPostpone`.
+    /// Whether the leader has had to postpone a write since the last tick; see `ReplicaState.mustPostpone`.
     var lacksSpaceToSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var succession: (round: UInt64, at: UInt64)?
@@ -41,7 +41,7 @@ struct Leadership: Sendable {
     var peers: [PeerProgress]
     var repair: Repair?
     var comparedAt: UInt64
-    var ownDisk = OwnDisk()
+    var ownDisk = LocalDiskWait()
     var commitDelay = CommitDelay()
 
     var transactions = Transactions()
@@ -57,7 +57,7 @@ struct Leadership: Sendable {
     var log: ChangeLog?
 
     /// Creates a leader from the promises of a read quorum, each with that member's digest.
-    init(_ candidacy: Candidacy, of replica: Replica, in turn: Turn<some ReplicaStore>) {
+    init(_ candidacy: Candidacy, of replica: ReplicaState, in turn: Turn<some ReplicaStore>) {
         let members = replica.electorate.nodes.count
         ballot = candidacy.ballot
         mine = replica.mine
@@ -97,9 +97,9 @@ struct Leadership: Sendable {
 
     /// Handles a response from a member that accepts this leader's ballot.
     mutating func received(
-        _ answer: Message, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ response: Message, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        switch answer {
+        switch response {
         case .accepted(let sequence):
             peers[index].votes.note(sequence, now: turn.now)
             accepted(sequence, by: index, of: &replica, in: &turn)
@@ -114,14 +114,14 @@ struct Leadership: Sendable {
             replica.claims.confirm(round)
             confirmed(round, isVerified: true, by: index, of: &replica, in: &turn)
         case .known(let round, let key, let record):
-            told(round, key, record, by: index, of: &replica, in: &turn)
+            queryResponded(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
             copied(key, version, by: index, of: &replica, in: &turn)
             // Acknowledging a copy of this leader's own write also acknowledges the proposal, which is still in flight
             // to that member.
             if version.ballot == ballot { accepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
-            peers[index].resendWindow.answered()
+            peers[index].resendWindow.responded()
             guard let copied = repaired(round, by: index, now: turn.now) else { return }
             for entry in copied where entry.version.ballot == ballot {
                 accepted(entry.version.sequence, by: index, of: &replica, in: &turn)
@@ -133,11 +133,11 @@ struct Leadership: Sendable {
             } else {
                 walkedForRepair(round, page, by: index, of: &replica, in: &turn)
             }
-        case .recentVersionsFound(let round, let answer):
+        case .recentVersionsFound(let round, let response):
             if sync?.round == round {
-                recentVersionsFound(answer, by: index, of: &replica, in: &turn)
+                recentVersionsFound(response, by: index, of: &replica, in: &turn)
             } else {
-                repairVersionsFound(round, answer, by: index, of: &replica, in: &turn)
+                repairVersionsFound(round, response, by: index, of: &replica, in: &turn)
             }
         case .digested(let round, let digest):
             digested(round, digest, by: index, store: turn.store)
@@ -149,13 +149,13 @@ struct Leadership: Sendable {
     }
 
     /// Resends requests that have no response, and does a bounded amount of background work.
-    mutating func tick(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func tick(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         if confirmation.isDue(now: turn.now, interval: replica.settings.beacon) {
             confirmation.request()
             sendConfirmIfWanted(of: &replica, in: &turn)
         }
-        trimFlights(of: replica, now: turn.now)
-        resendFlights(of: &replica, in: &turn)
+        trimProposals(of: replica, now: turn.now)
+        resendProposals(of: &replica, in: &turn)
         tickTransactions(of: &replica, in: &turn)
         tickVerification(of: &replica, in: &turn)
         guard !isDrained else { return }
@@ -168,24 +168,24 @@ struct Leadership: Sendable {
         tickRepair(of: &replica, in: &turn)
         tickTombstoneSearch(of: &replica, in: &turn)
         collectTombstones(of: &replica, in: &turn)
-        handOverIfReluctant(of: &replica, now: turn.now)
+        handOverIfUnfit(of: &replica, now: turn.now)
         forgetLogIfUnwatched(now: turn.now)
     }
 
     /// Continues the work that waited for prefetched reads. Ticks would do the same, only later.
-    mutating func resumeReads(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func resumeReads(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard closing == nil else { return }
         wake(.nextTick, of: &replica, in: &turn)
-        for key in queries.compactMap({ $0.value.hasOwnAnswer ? nil : $0.key }).sorted().prefix(256) {
-            answerOwnQuery(key, of: &replica, in: &turn)
+        for key in queries.compactMap({ $0.value.hasOwnResponse ? nil : $0.key }).sorted().prefix(256) {
+            responseOwnQuery(key, of: &replica, in: &turn)
         }
         if sync?.isWalking == true, sync?.isWalked == false { askForPages(among: mine, of: &replica, in: &turn) }
         continueRepair(of: &replica, in: &turn)
     }
 
     /// Handles the closing of the connection to a member.
-    mutating func lost(_ node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        if let refusal = replica.quorumRefusal(isWrite: false) { refuseWaiting(refusal, in: &turn) }
+    mutating func lost(_ node: NodeID, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        if let refusal = replica.quorumRefusal(isWrite: false) { rejectWaiting(refusal, in: &turn) }
         sendWithheldRounds(of: &replica, in: &turn)
         restartSync(without: node, of: &replica, in: &turn)
     }
@@ -195,10 +195,10 @@ struct Leadership: Sendable {
         for sequence in proposals.retained where !proposals.isChosen(sequence) {
             let flight = proposals[sequence]
             guard let id = flight.operation else { continue }
-            turn.answer(id, .unknown(acked: electorate.count(flight.acks), required: electorate.writeQuorum))
+            turn.respond(id, .unknown(acked: electorate.count(flight.acks), required: electorate.writeQuorum))
         }
         endTransactions(refusal, electorate: electorate, in: &turn)
-        for id in waiters.ids { turn.answer(id, .refused(refusal)) }
+        for id in waiters.ids { turn.respond(id, .refused(refusal)) }
     }
 
     // MARK: - Invariants

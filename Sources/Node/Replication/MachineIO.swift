@@ -21,13 +21,13 @@ public enum Input: Sendable {
     case peerLost(NodeID)
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
-    case damaged(Key)
+    case corruptRecord(Key)
     /// The storage layer has found that the records differ from the digest: the replica is quarantined.
     case corrupt
-    /// Schedules a comparison of all records with the digest; see `PartitionMachine.auditWork`.
-    case beginAudit(isUrgent: Bool)
+    /// Schedules a comparison of all records with the digest; see `PartitionMachine.integrityWork`.
+    case beginIntegrityCheck(isUrgent: Bool)
     /// There is time for one scan of at most 16 times `MachineSettings.rangeKeys` keys.
-    case continueAudit
+    case continueIntegrityCheck
     /// Reads that an earlier step had to skip are ready; see `ReplicaStore.prefetch`.
     case prefetched
     /// The node's disk is full, or has free space again. A node that cannot store records leads only if no other can.
@@ -69,10 +69,10 @@ public struct Turn<Store: ReplicaStore> {
     }
 
     /// Responds to a client.
-    mutating func answer(_ operation: UInt64, _ outcome: Outcome) {
+    mutating func respond(_ operation: UInt64, _ outcome: Outcome) {
         if outcome.isLargeRead {
             // One confirmation can release thousands of reads in one step.
-            guard output.readBytes < Output.maximumReadBytes else { return answer(operation, .refused(.overloaded)) }
+            guard output.readBytes < Output.maximumReadBytes else { return respond(operation, .refused(.overloaded)) }
             output.readBytes += outcome.valueBytes
         }
         output.replies.append(Output.Reply(id: operation, outcome: outcome))

@@ -20,14 +20,14 @@ extension PartitionMachine {
     /// - Returns: the reply, and a corrupt record that has to be repaired before the scan can continue.
     public mutating func backUp(
         _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
-    ) -> (reply: BackupReply, damaged: Key?) {
+    ) -> (reply: BackupReply, corrupt: Key?) {
         backUp(request, newScanBytes: mayBegin ? Self.backupScanBytes : nil, now: now, wall: wall, store: store)
     }
 
     /// - Parameter newScanBytes: the memory for a new scan; `nil` if none may begin.
     package mutating func backUp(
         _ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64, store: some ReplicaStore
-    ) -> (reply: BackupReply, damaged: Key?) {
+    ) -> (reply: BackupReply, corrupt: Key?) {
         let rank = BackupRank(request, now: now)
         var request = request
         if request.cursor?.isStart == true { request.cursor = nil }

@@ -43,13 +43,13 @@ extension PartitionMachine {
                 scheduleElection(now: turn.now, first: false)
             } else if turn.now >= candidacy.sentAt + replica.settings.retransmit / 2 {
                 self.candidacy?.sentAt = turn.now
-                askAgain(candidacy, in: &turn)
+                resendElectionRequests(candidacy, in: &turn)
                 prepareIfSupported(in: &turn)
             }
         } else if turn.now >= electionAt + (replica.defersElection ? 2 * replica.settings.electionTimeout : 0) {
             askForPreVotes(polite: false, in: &turn)
         } else {
-            wishToLeadIfPreferred(in: &turn)
+            requestLeadershipIfPreferred(in: &turn)
         }
     }
 
@@ -113,7 +113,7 @@ extension PartitionMachine {
         }
     }
 
-    private func askAgain(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
+    private func resendElectionRequests(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         switch candidacy.phase {
         case .preVoting:
@@ -171,7 +171,7 @@ extension PartitionMachine {
         leadership?.expectLog(of: &replica)
         leader = replica.me
         // Nothing is copied in such a move, so nothing else would prove that an intact replica remains.
-        if replica.state.membership.isShrinking { replica.integrity.beginAudit(isUrgent: true) }
+        if replica.state.membership.isShrinking { replica.integrity.beginIntegrityCheck(isUrgent: true) }
         turn.output.statusChanged = true
         for (index, register) in candidacy.registers.sorted(by: { $0.key < $1.key }) {
             leadership?.shown(register, by: index, of: &replica, in: &turn)

@@ -3,17 +3,17 @@ import KVProtocols
 /// Orderly leadership transfer, either to the preferred leader or because this node cannot continue to lead.
 extension PartitionMachine {
     /// While another member is a working leader, the preferred leader periodically requests a leadership transfer.
-    mutating func wishToLeadIfPreferred(in turn: inout Turn<some ReplicaStore>) {
-        guard !replica.isReluctant, replica.state.membership.members.first == replica.me,
+    mutating func requestLeadershipIfPreferred(in turn: inout Turn<some ReplicaStore>) {
+        guard !replica.avoidsLeading, replica.state.membership.members.first == replica.me,
             let leader, leader != replica.me, !replica.lost.contains(leader),
-            turn.now >= lastWishAt + 2 * replica.settings.electionTimeout
+            turn.now >= leadershipRequestedAt + 2 * replica.settings.electionTimeout
         else { return }
-        lastWishAt = turn.now
+        leadershipRequestedAt = turn.now
         replica.send(.wishToLead, to: leader, in: &turn)
     }
 
     /// A leader transfers leadership on request only to a member that is in sync, and not during a move.
-    mutating func wishedToLead(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
+    mutating func leadershipRequested(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         guard header.epoch == membership.epoch, !membership.isJoint, membership.members.first == from,
             !replica.leavers.contains(from), let index = replica.electorate.index(of: from),
@@ -74,7 +74,7 @@ extension Leadership {
     ///
     /// The other members must form a quorum without this node, and be reachable now. With fewer, no member could lead,
     /// and not even reads would be served.
-    mutating func handOverIfReluctant(of replica: inout Replica, now: UInt64) {
+    mutating func handOverIfUnfit(of replica: inout ReplicaState, now: UInt64) {
         let settings = replica.settings
         let isLeaving = replica.leavers.contains(replica.me)
         let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadUntil
@@ -88,7 +88,7 @@ extension Leadership {
         let electorate = replica.electorate
         var others: Electorate.Set = 0
         for (index, node) in electorate.nodes.enumerated()
-        where confirmation.lastRound(answeredBy: index) >= asked.round && !replica.leavers.contains(node) {
+        where confirmation.lastRound(respondedBy: index) >= asked.round && !replica.leavers.contains(node) {
             others |= Electorate.bit(at: index)
         }
         others &= ~mine
@@ -114,7 +114,7 @@ extension Leadership {
     }
 
     /// The transfer is repeated only periodically, because the other members' disks may be full too.
-    private func mayHandOverAsFull(of replica: inout Replica, now: UInt64) -> Bool {
+    private func mayHandOverAsFull(of replica: inout ReplicaState, now: UInt64) -> Bool {
         replica.diskIsFull && now >= replica.keepsLeadUntil && !replica.state.membership.isJoint && isComplete
     }
 }

@@ -36,16 +36,16 @@ extension PartitionMachine {
         switch message {
         // Messages from a candidate.
         case .preVote(let membership, let polite):
-            preVoteAsked(membership, header, from: from, polite: polite, in: &turn)
+            preVoteRequested(membership, header, from: from, polite: polite, in: &turn)
         case .prepare(let membership, let polite):
-            promiseAsked(membership, header, from: from, polite: polite, in: &turn)
+            promiseRequested(membership, header, from: from, polite: polite, in: &turn)
         // Messages from a leader.
         case .accept, .register, .apply, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
             .tombstone, .purge:
             guard admits(header, from: from, in: &turn) else { return }
             replica.logTransfer.follow(header.ballot)
-            heard(leader: from, in: &turn)
-            obey(message, header, in: &turn)
+            recordContact(leader: from, in: &turn)
+            handleLeaderRequest(message, header, in: &turn)
         case .handOver:
             handedOver(header, from: from, in: &turn)
         case .resigned:
@@ -56,7 +56,7 @@ extension PartitionMachine {
             }
         // Messages from any node.
         case .wishToLead:
-            wishedToLead(header, from: from, in: &turn)
+            leadershipRequested(header, from: from, in: &turn)
         case .install(let membership):
             if leadership == nil, from == leader || header.ballot > replica.state.promised {
                 // The leader has already adopted this membership.
@@ -124,7 +124,7 @@ extension PartitionMachine {
         return true
     }
 
-    private mutating func heard(leader from: NodeID, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func recordContact(leader from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         guard from != replica.me else { return }
         (heardAt, expiredCandidacies) = (turn.now, 0)
         if candidacy?.phase == .preVoting { candidacy = nil }
@@ -132,13 +132,13 @@ extension PartitionMachine {
         electionAt = turn.now + timeout + random.below(timeout / 2)
         if leader != from {
             leader = from
-            lastWishAt = turn.now
+            leadershipRequestedAt = turn.now
             turn.output.statusChanged = true
         }
     }
 
     /// Carries out a leader's request: the member's side of rules 2 to 4 and 7 to 9.
-    private mutating func obey(
+    private mutating func handleLeaderRequest(
         _ message: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>
     ) {
         let leader = header.ballot.node
@@ -155,7 +155,7 @@ extension PartitionMachine {
             switch turn.store.register {
             case .unreadable: return
             case .found(let held) where held.version >= register.version: break
-            case .found, .absent, .damaged: replica.save(register, store: &turn.store)
+            case .found, .absent, .corrupt: replica.save(register, store: &turn.store)
             }
             turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: leader, header)
         case .apply(let sequences, let mayWait):
@@ -180,7 +180,7 @@ extension PartitionMachine {
             switch replica.attestedRecord(of: key, store: turn.store) {
             case .found(let record): turn.sendWhenDurable(.known(round: round, key, record), to: leader, header)
             case .absent: turn.sendWhenDurable(.known(round: round, key, nil), to: leader, header)
-            case .damaged, .unreadable: break  // neither present nor absent: no vote
+            case .corrupt, .unreadable: break  // neither present nor absent: no vote
             }
         case .digest(let round):
             turn.sendWhenDurable(.digested(round: round, turn.store.digest), to: leader, header)
@@ -191,9 +191,9 @@ extension PartitionMachine {
             case .pending: break
             }
         case .recentVersions(let round, let buckets, let asPromised, let keys):
-            let answer = replica.recentVersions(
+            let response = replica.recentVersions(
                 buckets: buckets, keys: keys, asOf: asPromised ? header.ballot : nil, store: turn.store)
-            turn.sendWhenDurable(.recentVersionsFound(round: round, answer), to: leader, header)
+            turn.sendWhenDurable(.recentVersionsFound(round: round, response), to: leader, header)
         case .tombstone(let key, let version):
             let holds = replica.mayPurge(key, version, store: turn.store)
             turn.sendWhenDurable(.tombstoneHeld(key, version, holds: holds), to: leader, header)
@@ -215,7 +215,7 @@ extension PartitionMachine {
 
     // MARK: - Responding to candidates
 
-    private mutating func preVoteAsked(
+    private mutating func preVoteRequested(
         _ membership: Membership, _ header: Header, from: NodeID, polite: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {
@@ -233,7 +233,7 @@ extension PartitionMachine {
         turn.send(.preVoteGranted, to: from, header)
     }
 
-    private mutating func promiseAsked(
+    private mutating func promiseRequested(
         _ membership: Membership, _ header: Header, from: NodeID, polite: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {

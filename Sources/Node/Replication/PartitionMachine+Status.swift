@@ -11,7 +11,7 @@ extension PartitionMachine {
     /// Whether the records were found to differ from the digest. Only a wipe or an accepted data loss ends a
     /// quarantine.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
-    public var auditWork: AuditWork { replica.integrity.work }
+    public var integrityWork: IntegrityWork { replica.integrity.work }
     /// How often a leader's claim differed from this replica's versions, although both were given the same records.
     public var mismatches: UInt64 { replica.mismatches }
 
@@ -29,21 +29,21 @@ extension PartitionMachine {
 
     /// The number of keys that this leader cannot serve, because its record is corrupt and no other member has supplied
     /// an intact one.
-    public var damagedCount: Int { leadership?.knownKeys.damagedCount ?? 0 }
+    public var corruptCount: Int { leadership?.knownKeys.corruptCount ?? 0 }
 
     /// The members that are not known to have every record; empty unless this machine leads.
     ///
     /// A member that is only briefly behind is not listed. One that has not acknowledged a chosen proposal is listed
     /// after two resends without a response. This node is listed once its own disk has been busy for as long, while it
-    /// is quarantined, and during the audit that precedes dropping a replica. O(writes that some member has not
-    /// acknowledged).
+    /// is quarantined, and during the integrity check that precedes dropping a replica. O(writes that some member has
+    /// not acknowledged).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
         var keepingUp =
             leadership.keepingUp(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
             & replica.reachable
-        if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isAuditAwaited {
+        if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isCheckAwaited {
             keepingUp &= ~replica.mine
         }
         return electorate.nodes.filter { electorate.bit(of: $0) & keepingUp == 0 }
@@ -64,7 +64,7 @@ extension PartitionMachine {
         return replica.electorate.nodes.enumerated().filter { index, _ in
             oldest < proposals.next
                 ? proposals.acks(of: oldest) & Electorate.bit(at: index) == 0
-                : leadership.confirmation.lastRound(answeredBy: index) + 1 < leadership.confirmation.nextRound
+                : leadership.confirmation.lastRound(respondedBy: index) + 1 < leadership.confirmation.nextRound
         }.map(\.element)
     }
 

@@ -7,7 +7,7 @@ public import KVProtocols
 /// randomness and completions are inputs, so the same inputs give the same outputs. Not safe for concurrent use: one
 /// thread steps it.
 public struct PartitionMachine: Sendable {
-    var replica: Replica
+    var replica: ReplicaState
     /// The node that is believed to be the leader, possibly this one. It is used for routing, never for safety.
     public internal(set) var leader: NodeID?
     /// The leader's state, while this node leads.
@@ -30,7 +30,7 @@ public struct PartitionMachine: Sendable {
     var highestSeen: UInt64
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausible
-    var lastWishAt: UInt64
+    var leadershipRequestedAt: UInt64
     /// This node's last leadership, unless it has left the tombstone of an expired key uncommitted.
     package private(set) var lastEnd: LeadershipEnd?
 
@@ -65,12 +65,12 @@ public struct PartitionMachine: Sendable {
         node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, seed: UInt64, now: UInt64,
         store: some ReplicaStore
     ) {
-        replica = Replica(node: node, policy: policy, settings: settings, store: store)
+        replica = ReplicaState(node: node, policy: policy, settings: settings, store: store)
         random = SplitMix64(seed: seed)
         heardAt = now
         electionAt = now
         highestSeen = replica.state.promised.counter
-        lastWishAt = now
+        leadershipRequestedAt = now
         scheduleElection(now: now, first: true)
     }
 
@@ -83,7 +83,7 @@ public struct PartitionMachine: Sendable {
         case .operation(let id, let operation, let wall):
             if leadership == nil {
                 let refusal: Refusal = candidacy?.phase == .preparing ? .electing : .notLeader(leader: leader)
-                turn.answer(id, .refused(refusal))
+                turn.respond(id, .refused(refusal))
             }
             leadership?.submit(id, operation, wall: wall, of: &replica, in: &turn)
         case .cancelAll(let ids):
@@ -101,18 +101,18 @@ public struct PartitionMachine: Sendable {
         case .peerBack(let node):
             replica.regain(node)
             leadership?.resendSoon()
-        case .damaged(let key):
+        case .corruptRecord(let key):
             // A leader settles the key immediately, as if a client had requested it. A follower need not do anything,
             // because its digest differs and its leader compares digests. A sole replica has no peer to query.
             guard leadership != nil, replica.electorate.nodes.count > 1,
-                case .damaged = turn.store.record(of: key)
+                case .corrupt = turn.store.record(of: key)
             else { return }
-            leadership?.foundDamaged(key, of: &replica, in: &turn)
+            leadership?.foundCorrupt(key, of: &replica, in: &turn)
         case .corrupt:
-            replica.integrity.condemn(store: turn.store)
-        case .beginAudit(let isUrgent):
-            replica.integrity.beginAudit(isUrgent: isUrgent)
-        case .continueAudit:
+            replica.integrity.markCorrupt(store: turn.store)
+        case .beginIntegrityCheck(let isUrgent):
+            replica.integrity.beginIntegrityCheck(isUrgent: isUrgent)
+        case .continueIntegrityCheck:
             replica.integrity.step(store: turn.store)
         case .prefetched:
             leadership?.resumeReads(of: &replica, in: &turn)

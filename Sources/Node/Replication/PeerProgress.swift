@@ -58,7 +58,7 @@ extension Leadership {
 
     /// Repeats `prepare` to the members that have not promised this leader's ballot, because they do not count towards
     /// a quorum until they have.
-    mutating func askForPromises(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func askForPromises(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let reachable = replica.reachable & ~mine
         for (index, node) in replica.electorate.nodes.enumerated() where reachable & Electorate.bit(at: index) != 0 {
             guard !peers[index].hasPromised, turn.now >= peers[index].preparedAt + replica.settings.retransmit else {

@@ -96,7 +96,7 @@ struct RangeSums: Sendable {
         case .found(let page) where covers(page, index): return compare(page, from: index, seed: store.digestSeed)
         case .found where limit < scanLimit: return scan(index, keys: scanLimit, store: store)
         case .found(let page): return splitOff(page.entries, from: index, seed: store.digestSeed)
-        case .damaged: return condemn(index)
+        case .corrupt: return markCorrupt(index)
         case .absent, .unreadable: return .unreadable
         }
     }
@@ -116,7 +116,7 @@ struct RangeSums: Sendable {
             spans[end].count = entries.count
             (end, used) = (end + 1, entries.endIndex)
         }
-        guard end > first else { return condemn(first) }
+        guard end > first else { return markCorrupt(first) }
         resolveProvisional(before: first, as: .trusted)
         let verified = WalkPage(entries: Array(page.entries[..<used]), next: spans[end - 1].last)
         let isTooCoarse = spans[first..<end].contains { $0.count > 2 * rangeKeys }
@@ -127,7 +127,7 @@ struct RangeSums: Sendable {
     }
 
     private mutating func splitOff(_ entries: [WalkPage.Entry], from index: Int, seed: UInt64) -> Verdict {
-        guard let reach = entries.last?.key, isAscending(entries[...], in: index) else { return condemn(index) }
+        guard let reach = entries.last?.key, isAscending(entries[...], in: index) else { return markCorrupt(index) }
         let pieces = pieces(of: WalkPage(entries: entries, next: reach), .provisional, seed: seed)
         for piece in pieces { spans[index].sum &-= piece.sum }
         spans.insert(contentsOf: pieces, at: index)
@@ -135,7 +135,7 @@ struct RangeSums: Sendable {
         return .pending
     }
 
-    private mutating func condemn(_ index: Int) -> Verdict {
+    private mutating func markCorrupt(_ index: Int) -> Verdict {
         spans[index].state = .corrupt
         resolveProvisional(before: index, as: .corrupt)
         return .corrupt(upTo: spans[index].last)

@@ -81,7 +81,7 @@ extension RecentChanges {
     /// was that leader's last change. There must therefore be no change from a later leader, which could have
     /// overwritten that last one without a trace. Changes that were never overwritten were present when this node
     /// compared every key. Those that this node overwrote at that time, without reading them, are in `unseen`.
-    func isWhole(after version: Version, under ballot: Ballot) -> Bool {
+    func hasAllChanges(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []
         for change in changed(after: version) { stored.formUnion(change.versions) }
@@ -91,14 +91,14 @@ extension RecentChanges {
         func isBetween(_ one: Version) -> Bool { one > version && one.ballot < ballot }
         guard unseen.versions.allSatisfy({ !isBetween($0) || stored.contains($0) }) else { return false }
         let missed = stored.filter(isBetween).sorted()
-        guard !missed.isEmpty else { return hasHeard(of: version) }
+        guard !missed.isEmpty else { return hasSeenChange(of: version) }
         return missed.enumerated().allSatisfy { index, next in
             next.ballot == version.ballot && next.sequence == version.sequence + UInt64(index) + 1
         }
     }
 
     /// Whether a change with this version is known. A leader that knows every key has seen the newest change of each.
-    private func hasHeard(of version: Version) -> Bool {
+    private func hasSeenChange(of version: Version) -> Bool {
         version.sequence == 0 || version == completeAfter || unseen.versions.contains(version)
             || older.contains { $0.after == version || $0.before == version }
             || newer.contains { $0.after == version || $0.before == version }

@@ -116,13 +116,13 @@ struct RecentChanges: Sendable {
     func list(buckets: UInt64, atMark: Bool) -> [RecentVersions.Entry] {
         var entries: [RecentVersions.Entry] = []
         var seen: Set<Key> = []
-        var room = RecentVersions.maximumBytes
+        var remainingBytes = RecentVersions.maximumBytes
         for part in atMark ? [older] : [newer, older] {
             for change in part.reversed()
             where buckets & PartitionDigest.bit(of: change.key) != 0 && seen.insert(change.key).inserted {
                 let entry = RecentVersions.Entry(key: change.key, version: change.after)
-                room -= entry.cost
-                guard room >= 0, entries.count < capacity else { return entries }
+                remainingBytes -= entry.cost
+                guard remainingBytes >= 0, entries.count < capacity else { return entries }
                 entries.append(entry)
             }
         }

@@ -41,8 +41,8 @@ struct RecentComparison: Sendable {
 
     /// Records a participant's response. Returns `false` if it lacks a requested key, or describes a different point in
     /// time than the previous response.
-    mutating func take(_ answer: RecentVersions, by index: Int) -> Bool {
-        var content = Held(answer)
+    mutating func take(_ response: RecentVersions, by index: Int) -> Bool {
+        var content = Held(response)
         if let earlier = held[index] {
             guard earlier.digest == content.digest else { return false }
             content.versions.merge(earlier.versions) { _, earlier in earlier }
@@ -70,11 +70,11 @@ struct RecentComparison: Sendable {
     private var listable: [Key] {
         var keys: Set<Key> = []
         for content in held.values { keys.formUnion(content.versions.keys) }
-        var room = RecentVersions.maximumBytes
+        var capacity = RecentVersions.maximumBytes
         var kept: [Key] = []
         for key in keys.sorted() {
-            room -= RecentVersions.Entry(key: key, version: nil).cost
-            guard room >= 0, kept.count < RecentVersions.maximumKeys else { break }
+            capacity -= RecentVersions.Entry(key: key, version: nil).cost
+            guard capacity >= 0, kept.count < RecentVersions.maximumKeys else { break }
             kept.append(key)
         }
         return kept

@@ -34,7 +34,7 @@ public struct RecentVersions: Hashable, Sendable {
     }
 }
 
-extension Replica {
+extension ReplicaState {
     /// This node's versions of `keys` and of the most recently changed keys in these buckets, either now or at the mark
     /// of this ballot. `nil` if they are no longer known. O(recent changes), plus a lookup for each key that is not
     /// among them.
@@ -65,7 +65,7 @@ extension Found<Version> {
         switch self {
         case .absent: nil
         case .found(let version): version
-        case .damaged, .unreadable: .zero
+        case .corrupt, .unreadable: .zero
         }
     }
 }

@@ -100,16 +100,16 @@ public enum Found<Value: Sendable>: Sendable {
     case absent
     case found(Value)
     /// The stored record fails verification. It counts as neither present nor absent, and is replaced.
-    case damaged
+    case corrupt
     /// The store temporarily cannot determine whether there is a record. The result does not count, and any existing
     /// record is kept.
     case unreadable
 
     /// Whether the lookup has a definite result: the record is either present or absent.
-    var isTold: Bool {
+    var isDefinite: Bool {
         switch self {
         case .absent, .found: true
-        case .damaged, .unreadable: false
+        case .corrupt, .unreadable: false
         }
     }
 

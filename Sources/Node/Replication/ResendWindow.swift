@@ -16,7 +16,7 @@ struct ResendWindow: Hashable, Sendable {
     private var window = ResendWindow.largestWindow
     private var interval: UInt64 = 0
     private var nextAt: UInt64 = 0
-    private var hasAnswered = true
+    private var hasResponded = true
 
     /// The remaining budget of a round.
     struct Allowance {
@@ -39,27 +39,27 @@ struct ResendWindow: Hashable, Sendable {
     }
 
     /// Records that the member responded to a request to store something.
-    mutating func answered() { hasAnswered = true }
+    mutating func responded() { hasResponded = true }
 
     /// Whether two rounds of resends have had no response.
-    var isSilent: Bool { !hasAnswered && window == ResendWindow.smallestWindow }
+    var isSilent: Bool { !hasResponded && window == ResendWindow.smallestWindow }
 
     /// How much may be resent now.
     func allowance(now: UInt64) -> Allowance {
-        guard hasAnswered || now >= nextAt else { return Allowance(messages: 0, bytes: 0) }
-        return Allowance(messages: hasAnswered ? grown : window, bytes: ResendWindow.largestBytes)
+        guard hasResponded || now >= nextAt else { return Allowance(messages: 0, bytes: 0) }
+        return Allowance(messages: hasResponded ? grown : window, bytes: ResendWindow.largestBytes)
     }
 
     /// Ends a round in which something was resent.
     mutating func ended(now: UInt64, shortest: UInt64) {
-        if hasAnswered {
+        if hasResponded {
             window = grown
             interval = shortest
         } else {
             window = ResendWindow.smallestWindow
             interval = min(max(interval, shortest) * 2, shortest * ResendWindow.longest)
         }
-        hasAnswered = false
+        hasResponded = false
         nextAt = now + interval
     }
 

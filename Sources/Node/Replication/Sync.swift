@@ -59,12 +59,12 @@ struct Sync: Sendable {
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
         listed: [Listed], horizon: Key?
     )? {
-        let answered = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
-        guard answered | abstaining == participants, answered & leader != 0 else { return nil }
+        let responded = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
+        guard responded | abstaining == participants, responded & leader != 0 else { return nil }
         for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
             // The leader's page also represents the members that were given the same records.
             let alike = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
-            let covered = alike.reduce(answered) { $0 | Electorate.bit(at: $1) }
+            let covered = alike.reduce(responded) { $0 | Electorate.bit(at: $1) }
             guard electorate.meetsEveryWrite(covered) else { return nil }
         }
         abstaining = 0

@@ -16,7 +16,7 @@ struct TombstoneQueue: Sendable {
     /// Each key of `candidates`, once.
     private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
 
-    var hasRoomForSearch: Bool { candidates.count <= Self.limit / 2 }
+    var hasSpaceForSearch: Bool { candidates.count <= Self.limit / 2 }
 
     /// Returns `false` at the limit.
     @discardableResult

@@ -18,7 +18,7 @@ struct Transactions: Sendable {
     }
 
     /// The leader's progress in resolving the transaction record left by earlier leaders.
-    enum Legacy: Sendable {
+    enum InheritedRecord: Sendable {
         /// Too few members have reported their transaction records; these are the reports so far. No key may be read or
         /// written.
         case unread([Int: Register?])
@@ -37,8 +37,8 @@ struct Transactions: Sendable {
     /// Each transaction record repeats the unfinished transactions, and a full disk has little space for that.
     var maximumBytes = MachineSettings().transactionBytes
 
-    var legacy = Legacy.unread([:])
-    /// While `legacy` is undecided: the keys that a read quorum has yet to report. `found` has the records of the
+    var inherited = InheritedRecord.unread([:])
+    /// While `inherited` is undecided: the keys that a read quorum has yet to report. `found` has the records of the
     /// reported keys.
     var missing: Set<Key> = []
     var found: [Key: Record] = [:]
@@ -61,21 +61,21 @@ struct Transactions: Sendable {
     /// next transaction record replaces it.
     var outdated: Electorate.Set = 0
     /// When the last transaction ended.
-    var restedAt: UInt64 = 0
+    var idleSince: UInt64 = 0
 
     var hasLocks: Bool { !locks.isEmpty || isUnread }
 
-    var isUnread: Bool { if case .unread = legacy { true } else { false } }
+    var isUnread: Bool { if case .unread = inherited { true } else { false } }
 
     /// Whether this leader has resolved the transactions of earlier leaders.
     var isDecided: Bool {
-        switch legacy {
+        switch inherited {
         case .unread, .undecided: false
         case .decided, .settled: true
         }
     }
 
-    var isSettled: Bool { if case .settled = legacy { true } else { false } }
+    var isSettled: Bool { if case .settled = inherited { true } else { false } }
 
     /// The keys of every transaction that a later leader may find in a transaction record. Their tombstones must be
     /// kept, because a missing key would make a chosen transaction look as if it had never been chosen. O(keys).

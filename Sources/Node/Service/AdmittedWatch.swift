@@ -15,7 +15,7 @@ package struct AdmittedWatch: Sendable {
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.
-    package func run(shortcut: WatchShortcut? = nil, deliver: (WatchNews) async throws -> Void) async throws {
+    package func run(shortcut: WatchShortcut? = nil, deliver: (WatchReport) async throws -> Void) async throws {
         defer { withExtendedLifetime(place) {} }
         var request: WatchRequest = request
         request.shortcut = shortcut

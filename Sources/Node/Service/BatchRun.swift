@@ -8,8 +8,8 @@ internal import Synchronization
 /// Runs the operations of one batch concurrently under one deadline, without a task for each. Thread-safe, but supports
 /// only one consumer.
 package final class BatchRun: Sendable {
-    /// `answer` is `nil` for a get whose value no longer fits into the response.
-    package typealias Result = (index: Int, answer: Answer?)
+    /// `result` is `nil` for a get whose value no longer fits into the response.
+    package typealias Result = (index: Int, result: OperationResult?)
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
@@ -143,7 +143,7 @@ package final class BatchRun: Sendable {
                 if isFull, !operations[index].isWrite {
                     finish(index, nil)
                 } else if timeout == nil {
-                    finish(index, Answer(outcome: .refused(.timeout), leader: nil))
+                    finish(index, OperationResult(outcome: .refused(.timeout), leader: nil))
                 } else {
                     started.append((index, operations[index]))
                 }
@@ -153,12 +153,12 @@ package final class BatchRun: Sendable {
         }
     }
 
-    private func finish(_ index: Int, _ answer: Answer?) {
+    private func finish(_ index: Int, _ result: OperationResult?) {
         var hasReady: Bool = false
         update { state in
-            var kept: Answer? = answer
-            if let answer, !operations[index].isWrite, case .value = answer.outcome {
-                kept = state.admit(valueOf: answer.outcome.valueBytes) ? lease.admit(answer) : nil
+            var kept: OperationResult? = result
+            if let result, !operations[index].isWrite, case .value = result.outcome {
+                kept = state.admit(valueOf: result.outcome.valueBytes) ? lease.admit(result) : nil
             }
             if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinished, Self.window)) }
             state.results.append((index, kept))

@@ -12,23 +12,23 @@ struct ExpiryChange {
     let condition: Condition
 
     /// - Parameter timeout: in milliseconds, for all attempts together.
-    func run(timeout: Int, lease: MemoryLease) async -> Answer {
+    func run(timeout: Int, lease: MemoryLease) async -> OperationResult {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
         func remaining() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
         repeat {
             defer { lease.settle(at: 0) }
-            var answer = await node.read(key, timeout: remaining()) { lease.admit($0) }
+            var result = await node.read(key, timeout: remaining()) { lease.admit($0) }
             // Nothing has been written yet.
-            if case .unknown = answer.outcome { answer.outcome = .refused(.timeout) }
-            guard case .value(let record) = answer.outcome, let value = record.value else { return answer }
+            if case .unknown = result.outcome { result.outcome = .refused(.timeout) }
+            guard case .value(let record) = result.outcome, let value = record.value else { return result }
             guard condition.holds(for: record.version) else {
-                return Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader)
+                return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
             }
-            answer = await node.execute(
+            result = await node.execute(
                 .put(key, value: value, expiresAt: expiresAt, .version([record.version])),
                 timeoutMilliseconds: remaining())
-            guard case .conditionFailed = answer.outcome else { return answer }
+            guard case .conditionFailed = result.outcome else { return result }
         } while ContinuousClock.now < deadline
-        return Answer(outcome: .refused(.timeout), leader: nil)
+        return OperationResult(outcome: .refused(.timeout), leader: nil)
     }
 }

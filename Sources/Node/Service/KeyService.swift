@@ -75,30 +75,30 @@ public final class KeyService: Sendable {
     @inlinable
     public func submit(
         _ operation: Operation, keepsExpiry: Bool = false, timeout: Int, as grant: Grant,
-        to receiver: some AnswerReceiver
+        to receiver: some ResultReceiver
     ) throws(ServiceError) {
-        try start(operation, keepsExpiry, timeout, grant) { answer in
-            guard let large = self.admitIfLarge(answer, grant) else { return receiver.receive(answer, lease: nil) }
-            receiver.receive(large.answer, lease: large.lease)
+        try start(operation, keepsExpiry, timeout, grant) { result in
+            guard let large = self.admitIfLarge(result, grant) else { return receiver.receive(result, lease: nil) }
+            receiver.receive(large.result, lease: large.lease)
         }
     }
 
     @usableFromInline
     func start(
         _ operation: Operation, _ keepsExpiry: Bool, _ timeout: Int, _ grant: Grant,
-        completion: @escaping @Sendable (Answer) -> Void
+        completion: @escaping @Sendable (OperationResult) -> Void
     ) throws(ServiceError) {
         try rules.check(operation, timeout: timeout, grant)
         guard keepsExpiry else { return node.submit(operation, timeoutMilliseconds: timeout, completion: completion) }
         let write = KeyWrite(service: node, operation: operation, keepsExpiry: true, isTraced: false, timeout: timeout)
-        Task { completion(await write.run().answer) }
+        Task { completion(await write.run().result) }
     }
 
     @usableFromInline
-    func admitIfLarge(_ answer: Answer, _ grant: Grant) -> (answer: Answer, lease: MemoryLease)? {
-        guard answer.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
+    func admitIfLarge(_ result: OperationResult, _ grant: Grant) -> (result: OperationResult, lease: MemoryLease)? {
+        guard result.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
         let lease = MemoryLease(responses, reader: grant.reader)
-        return (lease.admit(answer), lease)
+        return (lease.admit(result), lease)
     }
 
     /// Like `submit`, for callers that can wait.
@@ -107,7 +107,7 @@ public final class KeyService: Sendable {
     package func execute(
         _ operation: Operation, keepsExpiry: Bool = false, allowsAnyExpiry: Bool = false, isTraced: Bool = false,
         timeout: Int, as grant: Grant, lease: MemoryLease
-    ) async throws(ServiceError) -> (answer: Answer, path: WritePath?) {
+    ) async throws(ServiceError) -> (result: OperationResult, path: WritePath?) {
         if allowsAnyExpiry, case .put(let key, let value, _, let condition) = operation {
             try rules.check(.put(key, value: value, expiresAt: 0, condition), timeout: timeout, grant)
         } else {
@@ -123,7 +123,7 @@ public final class KeyService: Sendable {
     /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
     package func setExpiry(
         of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: MemoryLease
-    ) async throws(ServiceError) -> Answer {
+    ) async throws(ServiceError) -> OperationResult {
         try rules.check(.put(key, value: [], expiresAt: expiresAt, condition), timeout: timeout, grant)
         return await ExpiryChange(node: node, key: key, expiresAt: expiresAt, condition: condition)
             .run(timeout: timeout, lease: lease)

@@ -12,18 +12,18 @@ struct KeyWrite {
     /// In milliseconds.
     let timeout: Int
 
-    func run() async -> (answer: Answer, path: WritePath?) {
+    func run() async -> (result: OperationResult, path: WritePath?) {
         guard keepsExpiry, case .put(let key, let value, _, let condition) = operation else {
             return await send(operation, timeout)
         }
         let deadline = ContinuousClock.now + .milliseconds(timeout)
         var left = timeout
         while left > 0 {
-            let found = await service.read(key, timeout: left) { answer -> Answer in
+            let found = await service.read(key, timeout: left) { result -> OperationResult in
                 // Only the version and the expiry are needed while the write is in flight.
-                guard case .value(var record) = answer.outcome else { return answer }
+                guard case .value(var record) = result.outcome else { return result }
                 record.value = []
-                return Answer(outcome: .value(record), leader: answer.leader)
+                return OperationResult(outcome: .value(record), leader: result.leader)
             }
             let (current, expiresAt): (Version?, UInt64)
             switch found.outcome {
@@ -32,18 +32,18 @@ struct KeyWrite {
             default: return (found, nil)
             }
             guard condition.holds(for: current) else {
-                return (Answer(outcome: .conditionFailed(current: current), leader: found.leader), nil)
+                return (OperationResult(outcome: .conditionFailed(current: current), leader: found.leader), nil)
             }
             let unchanged = current.map { Condition.version([$0]) } ?? .absent
-            let result = await send(.put(key, value: value, expiresAt: expiresAt, unchanged), left)
-            guard case .conditionFailed = result.answer.outcome else { return result }
+            let sent = await send(.put(key, value: value, expiresAt: expiresAt, unchanged), left)
+            guard case .conditionFailed = sent.result.outcome else { return sent }
             // A concurrent write changed the key, and possibly its expiry, so retry.
             left = Int((deadline - .now) / .milliseconds(1))
         }
-        return (Answer(outcome: .refused(.timeout), leader: nil), nil)
+        return (OperationResult(outcome: .refused(.timeout), leader: nil), nil)
     }
 
-    private func send(_ operation: Operation, _ timeout: Int) async -> (answer: Answer, path: WritePath?) {
+    private func send(_ operation: Operation, _ timeout: Int) async -> (result: OperationResult, path: WritePath?) {
         guard isTraced else { return (await service.execute(operation, timeoutMilliseconds: timeout), nil) }
         return await service.trace(operation, timeoutMilliseconds: timeout)
     }

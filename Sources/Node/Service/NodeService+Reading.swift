@@ -6,7 +6,9 @@ internal import KVProtocols
 extension NodeService {
     /// Reads a key. `keep` runs as soon as the value arrives and can drop it, so that values do not pile up while their
     /// tasks wait to be resumed.
-    func read<Kept: Sendable>(_ key: Key, timeout: Int, keep: @escaping @Sendable (Answer) -> Kept) async -> Kept {
+    func read<Kept: Sendable>(_ key: Key, timeout: Int, keep: @escaping @Sendable (OperationResult) -> Kept) async
+        -> Kept
+    {
         await withCheckedContinuation { continuation in
             submit(.get(key), timeoutMilliseconds: timeout) { continuation.resume(returning: keep($0)) }
         }
@@ -15,10 +17,10 @@ extension NodeService {
 
 extension MemoryLease {
     /// Reserves memory for the value of a get, or replaces the result with a rejection.
-    func admit(_ answer: Answer) -> Answer {
-        guard case .value = answer.outcome else { return answer }
+    func admit(_ result: OperationResult) -> OperationResult {
+        guard case .value = result.outcome else { return result }
         // The other fields are included, so that an admitted value is rarely rejected after it was encoded.
-        return add(answer.outcome.valueBytes + 256)
-            ? answer : Answer(outcome: .refused(.overloaded), leader: answer.leader)
+        return add(result.outcome.valueBytes + 256)
+            ? result : OperationResult(outcome: .refused(.overloaded), leader: result.leader)
     }
 }

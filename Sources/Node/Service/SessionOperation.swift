@@ -28,5 +28,5 @@ package enum SessionResult: Sendable {
     /// Nothing was written. If the client has a renewal with an unknown outcome, this is that renewal's receipt.
     case outdated(SessionReceipt)
     /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
-    case failed(Answer)
+    case failed(OperationResult)
 }

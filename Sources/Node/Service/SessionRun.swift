@@ -17,7 +17,7 @@ struct SessionRun: Sendable {
     let lease: MemoryLease
 
     private var remainingMilliseconds: Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
-    private var timeout: SessionResult { .failed(Answer(outcome: .refused(.timeout), leader: nil)) }
+    private var timeout: SessionResult { .failed(OperationResult(outcome: .refused(.timeout), leader: nil)) }
 
     func run(_ operations: [SessionOperation]) async -> [SessionResult] {
         await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
@@ -71,26 +71,26 @@ struct SessionRun: Sendable {
     private func ifHeld(
         _ key: Key, by receipt: SessionReceipt, _ body: ([UInt8], Version) async -> SessionResult?
     ) async -> SessionResult? {
-        let answer: Answer = await node.read(key, timeout: remainingMilliseconds) { answer in
-            guard case .value(let record) = answer.outcome, answer.outcome.valueBytes > ServiceLimits.sessionValueBytes
-            else { return lease.admit(answer) }
-            return Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader)
+        let result: OperationResult = await node.read(key, timeout: remainingMilliseconds) { result in
+            guard case .value(let record) = result.outcome, result.outcome.valueBytes > ServiceLimits.sessionValueBytes
+            else { return lease.admit(result) }
+            return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
         }
         // Nothing has been written yet.
-        if case .unknown = answer.outcome { return timeout }
-        guard case .value(let record) = answer.outcome, let value = record.value else { return .failed(answer) }
+        if case .unknown = result.outcome { return timeout }
+        guard case .value(let record) = result.outcome, let value = record.value else { return .failed(result) }
         let found = SessionReceipt(value: value, expiresAt: record.expiresAt)
         if found == receipt { return await body(value, record.version) }
         if found.mayBeRenewal(of: receipt) { return .outdated(found) }
-        return .failed(Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader))
+        return .failed(OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader))
     }
 
     private func write(_ operation: Operation, giving success: SessionResult) async -> SessionResult? {
-        let answer: Answer = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
-        switch answer.outcome {
+        let result: OperationResult = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
+        switch result.outcome {
         case .written: return success
         case .conditionFailed: return nil
-        default: return .failed(answer)
+        default: return .failed(result)
         }
     }
 }

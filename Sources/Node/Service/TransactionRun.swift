@@ -28,10 +28,10 @@ struct TransactionRun: Sendable {
                 return attempt(Self.readLimits[...], timeout: timeout)
             }
             // Older nodes cannot parse a limit, so the response is only counted once it has arrived.
-            if !lease.hasRoom() { return completion(.refused(.overloaded)) }
+            if !lease.hasSpace() { return completion(.refused(.overloaded)) }
         }
-        service.submit(operation, timeoutMilliseconds: timeout) { answer in
-            completion(isWrite || lease.add(answer.outcome.valueBytes) ? answer.outcome : .refused(.overloaded))
+        service.submit(operation, timeoutMilliseconds: timeout) { result in
+            completion(isWrite || lease.add(result.outcome.valueBytes) ? result.outcome : .refused(.overloaded))
         }
     }
 
@@ -44,8 +44,8 @@ struct TransactionRun: Sendable {
         var limited = transaction
         limited.readLimit = limits.first
         let started = ContinuousClock.now
-        service.submit(.transaction(limited), timeoutMilliseconds: timeout) { answer in
-            guard case .refused(.tooLarge) = answer.outcome, !limits.isEmpty else { return completion(answer.outcome) }
+        service.submit(.transaction(limited), timeoutMilliseconds: timeout) { result in
+            guard case .refused(.tooLarge) = result.outcome, !limits.isEmpty else { return completion(result.outcome) }
             let left = timeout - Int((ContinuousClock.now - started) / .milliseconds(1))
             guard left > 0 else { return completion(.refused(.timeout)) }
             attempt(limits.dropFirst(), timeout: left)

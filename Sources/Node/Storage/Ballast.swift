@@ -29,7 +29,7 @@ public final class Ballast: Sendable {
     private let disk: any StorageDisk
     private let path: String
     /// Held while files are created or removed.
-    private let hand = Mutex(())
+    private let fileMutex = Mutex(())
     private let short = Atomic<Bool>(false)
     private let halved = Atomic<Bool>(false)
     private let presentPieces = Atomic<Int>(0)
@@ -38,10 +38,10 @@ public final class Ballast: Sendable {
     private let unflushedFileLimit = Atomic<Int>(.max)
     private let measured = Mutex<Measurement?>(nil)
 
-    init(_ disk: any StorageDisk, folder: String, pieceBytes: Int = Reserves.standardUnit) {
+    init(_ disk: any StorageDisk, directory: String, pieceBytes: Int = Reserves.standardUnit) {
         self.disk = disk
         self.pieceBytes = pieceBytes
-        path = "\(folder)/.kv/ballast"
+        path = "\(directory)/.kv/ballast"
     }
 
     /// Whether part of the reserve has been used and the disk does not yet have enough space again. This persists
@@ -70,16 +70,18 @@ public final class Ballast: Sendable {
 
     /// Keeps the previous result if the disk reports nothing.
     func measureFreeSpace() {
-        if let room = try? disk.room(in: folder), room.total > 0 || room.bytes > 0 { note(room) }
+        if let diskSpace = try? disk.space(in: directory), diskSpace.total > 0 || diskSpace.bytes > 0 {
+            note(diskSpace)
+        }
     }
 
-    func note(_ room: DiskRoom) {
-        let (free, count) = (Int(clamping: room.bytes), pieceCount(of: room))
+    func note(_ diskSpace: DiskSpace) {
+        let (free, count) = (Int(clamping: diskSpace.bytes), pieceCount(of: diskSpace))
         unflushedLimit.store(max(free, count * pieceBytes) / 8, ordering: .relaxed)
-        unflushedFileLimit.store(max(Int(clamping: room.files), count) / 8, ordering: .relaxed)
+        unflushedFileLimit.store(max(Int(clamping: diskSpace.files), count) / 8, ordering: .relaxed)
         measured.locked {
             $0 = Measurement(
-                volume: room.total, freeBytes: free, freeFiles: room.files, ballastBytes: count * pieceBytes)
+                volume: diskSpace.total, freeBytes: free, freeFiles: diskSpace.files, ballastBytes: count * pieceBytes)
         }
     }
 
@@ -87,11 +89,11 @@ public final class Ballast: Sendable {
     /// - Parameter keepsHalf: set for writes that only consume space, so that the other half is left for deletes.
     /// - Returns: whether any space was freed, so that a retry may succeed.
     func give(keepingHalf keepsHalf: Bool = false) -> Bool {
-        hand.locked { _ in
+        fileMutex.locked { _ in
             do throws(StorageError) {
                 let pieces = try pieces().sorted()
                 guard !pieces.isEmpty else { return false }
-                let wanted = pieceCount(of: try disk.room(in: folder))
+                let wanted = pieceCount(of: try disk.space(in: directory))
                 let half = wanted / 2
                 let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
                 // Set even if nothing is left to free, because a node that drops values must report a full disk.
@@ -102,7 +104,7 @@ public final class Ballast: Sendable {
                 presentPieces.store(pieces.count - given.count, ordering: .relaxed)
                 for name in given { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.
-                try disk.syncFolder(path)
+                try disk.syncDirectory(path)
                 return true
             } catch {
                 // The caller finds the disk full again, and reports it.
@@ -128,13 +130,13 @@ public final class Ballast: Sendable {
     /// - Parameter reusable: the free bytes inside the backend's files. Twice the size of the reserve also ends the
     ///   shortage, because a backend whose files never shrink returns no space to the disk.
     public func fill(reusable: UInt64 = 0) {
-        hand.locked { _ in
+        fileMutex.locked { _ in
             do throws(StorageError) {
-                let room = try disk.room(in: folder)
-                let wanted = pieceCount(of: room)
+                let diskSpace = try disk.space(in: directory)
+                let wanted = pieceCount(of: diskSpace)
                 // The backend's reusable space is enough, even if the files cannot be created.
                 if reusable >= UInt64(2 * wanted * pieceBytes) { endShortage() }
-                guard try makePieces(wanted, room) else { return }
+                guard try makePieces(wanted, diskSpace) else { return }
                 missingPieces.store(0, ordering: .relaxed)
                 presentPieces.store(wanted, ordering: .relaxed)
                 endShortage()
@@ -153,8 +155,8 @@ public final class Ballast: Sendable {
     /// restore.
     func resume() {
         do throws(StorageError) {
-            guard try disk.names(in: folder).contains("ballast") else { return }
-            let wanted = pieceCount(of: try disk.room(in: folder))
+            guard try disk.names(in: directory).contains("ballast") else { return }
+            let wanted = pieceCount(of: try disk.space(in: directory))
             let count = try pieces().count
             presentPieces.store(count, ordering: .relaxed)
             guard count < wanted else { return }
@@ -168,22 +170,25 @@ public final class Ballast: Sendable {
     }
 
     /// The directory that contains the ballast.
-    private var folder: String { String(path.dropLast("/ballast".count)) }
+    private var directory: String { String(path.dropLast("/ballast".count)) }
 
-    private func pieceCount(of room: DiskRoom) -> Int { Reserves.ballastFiles(volume: room.total, unit: pieceBytes) }
+    private func pieceCount(of diskSpace: DiskSpace) -> Int {
+        Reserves.ballastFiles(volume: diskSpace.total, unit: pieceBytes)
+    }
 
     /// - Returns: whether all files exist.
-    private func makePieces(_ count: Int, _ room: DiskRoom) throws(StorageError) -> Bool {
+    private func makePieces(_ count: Int, _ diskSpace: DiskSpace) throws(StorageError) -> Bool {
         let wanted = (0..<count).map { "piece-\($0 + 10)" }
         let there = Set(try pieces())
         // These files are left from an interrupted call, or from when the disk was larger.
         for name in there.subtracting(wanted) { try disk.remove("\(path)/\(name)") }
         let missing = wanted.filter { !there.contains($0) }
         guard !missing.isEmpty else { return true }
-        guard room.bytes >= UInt64(2 * wanted.count * pieceBytes), room.files >= UInt64(2 * wanted.count) else {
+        guard diskSpace.bytes >= UInt64(2 * wanted.count * pieceBytes), diskSpace.files >= UInt64(2 * wanted.count)
+        else {
             return false
         }
-        _ = try disk.makeFolder(path)
+        _ = try disk.makeDirectory(path)
         // Briefly creates a second set of files, because the reported free space does not account for quotas.
         let files = missing + wanted.map { "\($0)-again" }
         var made = 0

@@ -40,15 +40,15 @@ struct ByteWriter {
 
 /// Fills memory of a known length from front to back.
 struct FixedWriter {
-    private let room: UnsafeMutableRawBufferPointer
+    private let buffer: UnsafeMutableRawBufferPointer
     private var offset: Int = 0
 
     /// Stops the process unless `write` fills the memory exactly, because a gap would make the encoding unreadable.
     @inline(__always)
-    static func fill(_ room: UnsafeMutableRawBufferPointer, _ write: (inout FixedWriter) -> Void) {
-        var writer = FixedWriter(room)
+    static func fill(_ buffer: UnsafeMutableRawBufferPointer, _ write: (inout FixedWriter) -> Void) {
+        var writer = FixedWriter(buffer)
         write(&writer)
-        precondition(writer.offset == room.count, "an encoding is shorter than its computed length")
+        precondition(writer.offset == buffer.count, "an encoding is shorter than its computed length")
     }
 
     /// Like `fill`, into a new array.
@@ -58,7 +58,7 @@ struct FixedWriter {
         return bytes
     }
 
-    private init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+    private init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
     mutating func integer<Number: FixedWidthInteger>(_ number: Number) {
         take(MemoryLayout<Number>.size).storeBytes(of: number.littleEndian, as: Number.self)
@@ -69,9 +69,9 @@ struct FixedWriter {
     mutating func header(_ header: RecordHeader) { header.write(to: take(RecordHeader.length)) }
 
     private mutating func take(_ length: Int) -> UnsafeMutableRawBufferPointer {
-        precondition(length <= room.count - offset, "an encoding exceeds its computed length")
+        precondition(length <= buffer.count - offset, "an encoding exceeds its computed length")
         defer { offset += length }
-        return UnsafeMutableRawBufferPointer(rebasing: room[offset..<offset + length])
+        return UnsafeMutableRawBufferPointer(rebasing: buffer[offset..<offset + length])
     }
 }
 

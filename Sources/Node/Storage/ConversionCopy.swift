@@ -84,7 +84,7 @@ struct ConversionCopy {
     ) throws(StorageError) -> [StorageOperation] {
         let (scope, name) = (MetadataScope.partition(partition), StorageCheckpoint.stateName)
         let state: [StorageOperation] = try backend.metadata(scope, name).map { [.metadata(scope, name, $0)] } ?? []
-        return try state + EngineRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
+        return try state + BackendRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
     /// The stored digest, or the digest of the records if the stored one is unreadable. `nil` if there is neither a
@@ -193,18 +193,18 @@ struct RecordPages {
         for entry in page.entries {
             guard bytes < limits.bytes else { break }
             guard entry.record != nil, let record = try backend.read(request.partition, entry.key) else {
-                throw RecordPages.damaged(request.partition)
+                throw RecordPages.corruption(request.partition)
             }
             bytes += entry.key.bytes.count + (record.value?.count ?? 0)
             records.append((entry.key, record))
         }
         isOver = page.isLast && records.count == page.entries.count
         request.after = records.last?.key ?? request.after
-        if records.isEmpty, !isOver { throw RecordPages.damaged(request.partition) }
+        if records.isEmpty, !isOver { throw RecordPages.corruption(request.partition) }
         return records.isEmpty ? nil : records
     }
 
-    private static func damaged(_ partition: PartitionID) -> StorageError {
+    private static func corruption(_ partition: PartitionID) -> StorageError {
         StorageError(
             .damaged,
             """

@@ -10,7 +10,7 @@ package struct CorruptionMarker: Sendable {
     private let directory: String
     private let disk = SystemDisk()
 
-    package init(dataDirectory: String) { directory = DataFolder.place(of: dataDirectory) }
+    package init(dataDirectory: String) { directory = DataDirectory.place(of: dataDirectory) }
 
     private var hidden: String { "\(directory)/.kv" }
     package var reasonPath: String { "\(hidden)/\(Self.reasonName)" }
@@ -24,7 +24,7 @@ package struct CorruptionMarker: Sendable {
 
     /// Durable on return.
     package func record(_ reason: String) throws(StorageError) {
-        try DataFolder.writeText(reason, hidden, Self.reasonName, disk)
+        try DataDirectory.writeText(reason, hidden, Self.reasonName, disk)
     }
 
     package func resetCrashes() throws(StorageError) {
@@ -34,7 +34,7 @@ package struct CorruptionMarker: Sendable {
     /// The subdirectories that hold data moved aside because of corruption.
     package func quarantinedDirectories() throws(StorageError) -> [String] {
         var found: [String] = []
-        for name in try disk.names(in: directory) where name.hasPrefix(DataFolder.oldPrefix) {
+        for name in try disk.names(in: directory) where name.hasPrefix(DataDirectory.oldPrefix) {
             let path = "\(directory)/\(name)"
             if try CorruptionMarker(dataDirectory: path).reason() != nil { found.append(path) }
         }
@@ -43,7 +43,7 @@ package struct CorruptionMarker: Sendable {
 
     private func text(_ path: String) throws(StorageError) -> String? {
         do {
-            return try DataFolder.readText(path, disk)
+            return try DataDirectory.readText(path, disk)
         } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
             return nil
         }

@@ -18,7 +18,7 @@ struct Degradation {
     /// Set while a peer keeps sending a write that does not fit.
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
     /// The backend's notice, as of the last `statistics`.
-    private var engineDegradation: StorageError?
+    private var backendDegradation: StorageError?
     private var lookedForHangMilliseconds: UInt64 = 0
 
     /// Whether the disk lacks inodes, but not bytes.
@@ -29,13 +29,13 @@ struct Degradation {
     /// Checked for every write. When inlined, it does not copy the errors.
     @inline(__always) var hasReason: Bool {
         journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowDegradation != nil
-            || oversized != nil || engineDegradation != nil
+            || oversized != nil || backendDegradation != nil
     }
 
     /// The reason that takes precedence, if there is any.
     func reason(isBallastShort: Bool) -> StorageError? {
         journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
-            ?? lowDegradation ?? oversized?.error ?? engineDegradation
+            ?? lowDegradation ?? oversized?.error ?? backendDegradation
     }
 
     func reasonBesidesHang(isBallastShort: Bool) -> StorageError? {
@@ -62,8 +62,8 @@ struct Degradation {
     mutating func noteFlush(_ error: StorageError?) { flushDegradation = error }
 
     /// - Parameter notice: empty if the backend has none.
-    mutating func noteEngine(_ notice: String) {
-        engineDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
+    mutating func noteBackend(_ notice: String) {
+        backendDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
     }
 
     static func resumingBytes(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
@@ -71,7 +71,7 @@ struct Degradation {
     /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free. That
     /// margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
     /// - Parameter stored: the size of the backend's data, in bytes.
-    mutating func noteRoom(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
+    mutating func noteSpace(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
         peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
         let hasShrunk = stored < peakStoredBytes / 2
         let needed = hasShrunk ? reserve : Self.resumingBytes(reserve: reserve)
@@ -101,11 +101,11 @@ struct Degradation {
 
     /// Detects a hung backend. Backends wait for other programs' locks, and some, such as LMDB, do so without a timeout
     /// or an error.
-    /// - Parameter batchTakes: takes the flusher's lock, so it is not called on every tick.
-    mutating func lookForHang(nowMilliseconds: UInt64, longestBatch: Duration, batchTakes: () -> Duration?) {
+    /// - Parameter batchDuration: takes the flusher's lock, so it is not called on every tick.
+    mutating func detectHang(nowMilliseconds: UInt64, longestBatch: Duration, batchDuration: () -> Duration?) {
         guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }
         lookedForHangMilliseconds = nowMilliseconds
-        guard let time = batchTakes(), time > longestBatch else { return hangDegradation = nil }
+        guard let time = batchDuration(), time > longestBatch else { return hangDegradation = nil }
         guard hangDegradation == nil else { return }
         hangDegradation = StorageError(
             .inUse,

@@ -119,7 +119,7 @@ struct FlushJob: Sendable {
         if let register = generation.registers[partition] {
             // The parts come first, so that a batch boundary among them does not separate the records from their
             // digest.
-            for part in EngineRegister.operations(id, register, former: registerParts[partition] ?? 1) {
+            for part in BackendRegister.operations(id, register, former: registerParts[partition] ?? 1) {
                 try batch.add(part, bytes: part.metadataBytes)
             }
         }

@@ -24,13 +24,13 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         /// The number of consecutive attempts that were blocked by another program's transaction.
         var busyAttempts = 0
         /// The backend's most recent statistics.
-        var figures: Result<BackendStatistics, StorageError>?
-        var wantsFigures = false
+        var metrics: Result<BackendStatistics, StorageError>?
+        var wantsMetrics = false
 
         /// Returns whether statistics were requested, and clears the request.
-        mutating func takeWish() -> Bool {
-            defer { wantsFigures = false }
-            return wantsFigures
+        mutating func takeStatisticsRequest() -> Bool {
+            defer { wantsMetrics = false }
+            return wantsMetrics
         }
     }
 
@@ -77,8 +77,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let known = monitor.update { state in
             // The first request also creates the ballast.
-            state.wantsFigures = state.wantsFigures || refreshing || state.figures == nil
-            return state.figures
+            state.wantsMetrics = state.wantsMetrics || refreshing || state.metrics == nil
+            return state.metrics
         }
         return try (known ?? measure()).get()
     }
@@ -105,7 +105,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// How long the backend has been working on its current batch; `nil` when it has none.
-    var batchTakes: Duration? { monitor.look { $0.batchSince.map(elapsed) } }
+    var batchDuration: Duration? { monitor.look { $0.batchSince.map(elapsed) } }
 
     private func elapsed(since start: UInt64) -> Duration { .nanoseconds(clock.monotonicNanoseconds() - start) }
 
@@ -145,7 +145,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 defer { state.discarded = [] }
                 return .free(state.discarded)
             }
-            return state.takeWish() ? .measure : nil
+            return state.takeStatisticsRequest() ? .measure : nil
         }
         switch work {
         case nil: return .idle
@@ -161,7 +161,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     func waitForWork() {
-        monitor.wait { $0.job != nil || $0.isStopping || !$0.discarded.isEmpty || $0.wantsFigures ? () : nil }
+        monitor.wait { $0.job != nil || $0.isStopping || !$0.discarded.isEmpty || $0.wantsMetrics ? () : nil }
     }
 
     func waitForRetry() {
@@ -171,30 +171,30 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     @discardableResult
     private func measure() -> Result<BackendStatistics, StorageError> {
         ballast?.measureFreeSpace()
-        let figures = Result { () throws(StorageError) in try backend.statistics() }.map(corrected)
-        monitor.update { $0.figures = figures }
-        return figures
+        let metrics = Result { () throws(StorageError) in try backend.statistics() }.map(corrected)
+        monitor.update { $0.metrics = metrics }
+        return metrics
     }
 
     private func measureAndFill() {
-        if case .success(let figures) = measure() { ballast?.fill(reusable: figures.bytesReusable) }
+        if case .success(let metrics) = measure() { ballast?.fill(reusable: metrics.bytesReusable) }
     }
 
     /// A backend's statistics may be estimates, but they decide whether writes are admitted. The node therefore uses
     /// its own measurement of the free space, and bounds the other values so that no sum overflows.
     private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
-        var figures = reported
-        if backend.capabilities.durable, let space = ballast?.space { figures.bytesFree = UInt64(space.freeBytes) }
-        figures.keys = min(figures.keys, 1 << 52)
-        figures.bytesFree = min(figures.bytesFree, 1 << 62)
-        figures.bytesOnDisk = min(figures.bytesOnDisk, 1 << 62)
-        figures.bytesReusable = min(figures.bytesReusable, figures.bytesOnDisk)
+        var metrics = reported
+        if backend.capabilities.durable, let space = ballast?.space { metrics.bytesFree = UInt64(space.freeBytes) }
+        metrics.keys = min(metrics.keys, 1 << 52)
+        metrics.bytesFree = min(metrics.bytesFree, 1 << 62)
+        metrics.bytesOnDisk = min(metrics.bytesOnDisk, 1 << 62)
+        metrics.bytesReusable = min(metrics.bytesReusable, metrics.bytesOnDisk)
         // Details become metrics, and one invalid or repeated name would fail the whole scrape.
         var names: Set = ["bytes"]
-        figures.details = figures.details.filter { detail in
+        metrics.details = metrics.details.filter { detail in
             (try? MetadataScope.validate(name: detail.name)) != nil && names.insert(detail.name).inserted
         }
-        return figures
+        return metrics
     }
 
     private func flush(_ job: FlushJob) -> WorkerStep {
@@ -208,7 +208,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 let work = elapsed(since: began)
                 monitor.look { $0.batchSince = nil }
                 // The disk may fill up during a flush, which may take seconds.
-                if monitor.look({ $0.takeWish() }) { measureAndFill() }
+                if monitor.look({ $0.takeStatisticsRequest() }) { measureAndFill() }
                 rest(after: work, part: operations, of: job.generation.count)
                 began = clock.monotonicNanoseconds()
                 monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
@@ -234,7 +234,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
             }
             if !isQuiet { notify(.flushFailed(error)) }
             // No other work runs until a flush succeeds, and operators need current statistics to see the reason.
-            if monitor.look({ $0.takeWish() }) { measure() }
+            if monitor.look({ $0.takeStatisticsRequest() }) { measure() }
             return isStopping ? end() : .retryLater
         } catch {
             monitor.update { $0.error = error }
@@ -245,7 +245,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     /// Whether to retry the flush. The journal has everything that the backend lacks, and a backend keeps working after
     /// any of these errors. After a failed commit or sync it reports `.poisoned` instead, which is permanent.
-    /// Corruption is permanent too, but intact records stay readable; see `NodeStorage.isDamaged`.
+    /// Corruption is permanent too, but intact records stay readable; see `NodeStorage.isCorrupt`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
         case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true

@@ -9,17 +9,17 @@ package struct ForeignEntries {
 
     /// - Parameter files: the files of the directory's backend.
     package init(in path: String, besides files: BackendFiles) throws(StorageError) {
-        try self.init(in: DataFolder.place(of: path), besides: files, SystemDisk())
+        try self.init(in: DataDirectory.place(of: path), besides: files, SystemDisk())
     }
 
     init(in path: String, besides files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
         self.path = path
-        let candidates = try disk.names(in: path).filter { DataFolder.isContent($0) && !$0.hasPrefix(".backend") }
+        let candidates = try disk.names(in: path).filter { DataDirectory.isContent($0) && !$0.hasPrefix(".backend") }
         names = candidates.sorted().filter { name in
             switch files {
             case .named(let own): !own.contains(name)
             case .everyFile: name.hasPrefix(".") || !Self.isFile(name, in: path)
-            case .unknown: Self.isSomeoneElses(name, in: path)
+            case .unknown: Self.isForeignEntry(name, in: path)
             }
         }
     }
@@ -27,7 +27,7 @@ package struct ForeignEntries {
     /// Checks that a backend's files can be placed alongside these entries.
     /// - Parameter created: the entries that the backend has created in another directory.
     /// - Throws: `.foreign`, naming the conflicting entries.
-    package func requireRoom(for files: BackendFiles, created: [String] = []) throws(StorageError) {
+    package func requireSpace(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
         if case .named(let own) = files { needed.formUnion(own) }
         let obstacles = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }
@@ -47,7 +47,7 @@ package struct ForeignEntries {
     }
 
     /// A mount point, a data directory, or a directory that this user cannot write.
-    private static func isSomeoneElses(_ name: String, in path: String) -> Bool {
+    private static func isForeignEntry(_ name: String, in path: String) -> Bool {
         var (parent, status) = (stat(), stat())
         let entry = "\(path)/\(name)"
         guard stat(path, &parent) == 0, lstat(entry, &status) == 0 else { return false }

@@ -20,8 +20,8 @@ final class Journal {
     private static let shortWrite = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: bytesAhead / 4)
 
-    private let files: JournalFolder
-    private let folder: UInt64
+    private let files: JournalDirectory
+    private let directory: UInt64
     private let segmentBytes: Int
     /// The size of a segment if the disk has no space for a whole one, unless a frame needs more.
     private let shortSegment: Int
@@ -43,7 +43,7 @@ final class Journal {
     private(set) var syncNanoseconds: UInt64 = 0
     private let clock: NodeClock
     /// Whether the last segment is an earlier process's, and still has its unused space.
-    private var hasUnusedRest = true
+    private var hasUnusedTail = true
     /// Set when a spare file did not fit: the free space at which the next attempt is made.
     private var retrySparesAt: UInt64?
 
@@ -58,7 +58,7 @@ final class Journal {
         clock: NodeClock = .system, relieve: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
-        folder = recovered.folder
+        directory = recovered.directory
         self.clock = clock
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
         shortSegment = max(unit / 2, SegmentHeader.length + unit / 4)
@@ -70,7 +70,7 @@ final class Journal {
         var mayUseReserve: Bool = false
         while !isStarted {
             do throws(StorageError) {
-                try startSegment(number: recovered.nextNumber, room: 0, mayUseReserve: mayUseReserve)
+                try startSegment(number: recovered.nextNumber, capacity: 0, mayUseReserve: mayUseReserve)
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
@@ -83,8 +83,8 @@ final class Journal {
 
     /// Frees the unused space at the end of an earlier process's last segment, and returns its size. The file gets new
     /// space before it is used again.
-    private func freeRest() -> Int {
-        guard exchange(&hasUnusedRest, with: false), let last = segments.last else { return 0 }
+    private func freeUnusedTail() -> Int {
+        guard exchange(&hasUnusedTail, with: false), let last = segments.last else { return 0 }
         return last.file.free(from: last.end) ? last.file.length - last.end : 0
     }
 
@@ -109,14 +109,14 @@ final class Journal {
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
 
     /// The longest frame that needs neither the reserve nor new space from the disk.
-    var allocatedRoom: Int {
-        spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : room
+    var allocatedSpace: Int {
+        spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : capacity
     }
 
     /// How many bytes of values the reserve can still take; `nil` if the journal has none.
-    var reserveRoom: Int? {
+    var reserveSpace: Int? {
         if reserve.isPresent { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
-        return isInReserve ? max(room - reserve.deleteBytes, 0) : nil
+        return isInReserve ? max(capacity - reserve.deleteBytes, 0) : nil
     }
 
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
@@ -128,8 +128,8 @@ final class Journal {
     ) throws(StorageError) {
         for frame in frames { reserve.noteFrame(length: frame.count) }
         while let first = frames.first {
-            if room < first.paddedLength {
-                try startSegment(number: nextNumber, room: first.paddedLength, mayUseReserve: true)
+            if capacity < first.paddedLength {
+                try startSegment(number: nextNumber, capacity: first.paddedLength, mayUseReserve: true)
             }
             let active = segments.count - 1
             let salt = segments[active].header.salt
@@ -137,7 +137,7 @@ final class Journal {
             parts.reserveCapacity(min(frames.count, Journal.framesPerWrite))
             var length = 0
             for frame in frames.prefix(Journal.framesPerWrite) {
-                guard length + frame.paddedLength <= room else { break }
+                guard length + frame.paddedLength <= capacity else { break }
                 parts.append(frame.seal(salt: salt, durable: durable))
                 length += frame.paddedLength
             }
@@ -183,7 +183,7 @@ final class Journal {
         var count = 0
         while count < segments.count - 1, segments[count].lastPosition <= position {
             do {
-                try letGo(segments[count])
+                try recycle(segments[count])
             } catch  where error.code == .full || error.code == .readOnly {
                 // There is no space even for a directory entry, so the remaining segments wait until the next call.
                 break
@@ -200,7 +200,7 @@ final class Journal {
     /// Begins a segment in a spare file, so that the whole reserve is available again after its release.
     private func leaveReserve() throws(StorageError) {
         do {
-            try startSegment(number: nextNumber, room: 0)
+            try startSegment(number: nextNumber, capacity: 0)
         } catch  where error.code == .full || error.code == .readOnly {
             // The journal continues in the reserve, and the next release tries again.
         }
@@ -246,7 +246,7 @@ final class Journal {
         }
     }
 
-    private func letGo(_ segment: JournalSegment) throws(StorageError) {
+    private func recycle(_ segment: JournalSegment) throws(StorageError) {
         // The reserve can have the length of a segment; the first spare then takes precedence. A segment of an earlier
         // process may have holes.
         if segment.written > 0, segment.file.length != segmentBytes || !spares.isEmpty,
@@ -266,7 +266,7 @@ final class Journal {
     /// may be written afterwards.
     func empty(applied: UInt64) throws(StorageError) {
         guard applied == durable, let active = segments.last else { return }
-        try startSegment(number: active.header.number + 1, room: 0, isEmpty: true)
+        try startSegment(number: active.header.number + 1, capacity: 0, isEmpty: true)
         try release(upTo: applied)
     }
 
@@ -275,7 +275,7 @@ final class Journal {
     }
 
     /// An error that explains the danger and the remedy.
-    static func damaged(_ what: String, path: String = "") -> StorageError {
+    static func corruption(_ what: String, path: String = "") -> StorageError {
         StorageError(
             .damaged,
             """
@@ -286,11 +286,11 @@ final class Journal {
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
 
     /// `nil` if the disk does not report its free space.
-    private var freeBytes: UInt64? { (try? files.disk.room(in: files.path)).map { min($0.bytes, 1 << 62) } }
+    private var freeBytes: UInt64? { (try? files.disk.space(in: files.path)).map { min($0.bytes, 1 << 62) } }
 
     private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
 
-    private var room: Int {
+    private var capacity: Int {
         segments.last.map { $0.file.length - $0.end } ?? 0
     }
 
@@ -309,13 +309,13 @@ final class Journal {
         }
     }
 
-    /// The file for a segment with space for a frame of `room` bytes. If the disk has no space for a whole segment,
+    /// The file for a segment with space for a frame of `capacity` bytes. If the disk has no space for a whole segment,
     /// this is the reserve, or else a short file, which is enough until the backend has the entries of the other
     /// segments.
-    private func findFile(number: UInt64, room: Int, mayUseReserve: Bool) throws(StorageError) -> (
+    private func findFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
-        let least: Int = SegmentHeader.length + room
+        let least: Int = SegmentHeader.length + capacity
         if least <= segmentBytes, let kept = try takeSpare() { return kept }
         let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
         do throws(StorageError) {
@@ -324,7 +324,7 @@ final class Journal {
             if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
             // That unused space may be the part of the reserve that is kept for deletes, which the backend must not
             // get. The margin is for partly used blocks.
-            if case let rest = freeRest() - shortSegment, rest > max(shortSegment, least) {
+            if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, least) {
                 return (new, try files.create(new.name, length: rest))
             }
             let short: Int = max(shortSegment, least)
@@ -350,15 +350,15 @@ final class Journal {
         return nil
     }
 
-    /// Creates the next segment, with space for at least one frame of `room` bytes.
-    private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
+    /// Creates the next segment, with space for at least one frame of `capacity` bytes.
+    private func startSegment(number: UInt64, capacity: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
-        let (hadReserve, hadRest) = (reserve.isPresent, hasUnusedRest)
-        let (spare, file) = try findFile(number: number, room: room, mayUseReserve: mayUseReserve)
+        let (hadReserve, hadRest) = (reserve.isPresent, hasUnusedTail)
+        let (spare, file) = try findFile(number: number, capacity: capacity, mayUseReserve: mayUseReserve)
         let isReserve: Bool = hadReserve && !reserve.isPresent
         let header = SegmentHeader(
-            folder: folder, number: number, firstPosition: durable + 1, length: file.length, isEmpty: isEmpty)
+            directory: directory, number: number, firstPosition: durable + 1, length: file.length, isEmpty: isEmpty)
         do {
             try file.write(header.bytes, at: 0)
             try Journal.sync(file)
@@ -378,8 +378,8 @@ final class Journal {
                 cause: error.cause, path: error.path)
         }
         // After a restart on a full disk, the unused space of the last segment substitutes for a missing reserve.
-        isInReserve = isReserve || hadRest && !hasUnusedRest && !hadReserve
-        hasUnusedRest = false
+        isInReserve = isReserve || hadRest && !hasUnusedTail && !hadReserve
+        hasUnusedTail = false
         segments.append(
             JournalSegment(
                 header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length,

@@ -10,8 +10,8 @@ import KVProtocols
 /// position is lower than this node reported before, which the controller detects because `NodeStorage.durable` only
 /// grows.
 struct JournalRecovery {
-    let files: JournalFolder
-    let folder: UInt64
+    let files: JournalDirectory
+    let directory: UInt64
     private(set) var segments: [JournalSegment] = []
     private(set) var spares: [JournalSpare] = []
     private(set) var nextNumber: UInt64 = 1
@@ -24,19 +24,19 @@ struct JournalRecovery {
     ///   - entry: called with each entry above `applied`.
     /// - Throws: `.damaged`, `.foreign`, or the errors of reading files and of `entry`.
     init(
-        files: JournalFolder, folder: UInt64, segmentBytes: Int, applied: UInt64?,
+        files: JournalDirectory, directory: UInt64, segmentBytes: Int, applied: UInt64?,
         entry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) {
         self.files = files
-        self.folder = folder
+        self.directory = directory
         lastPosition = applied ?? 0
-        let numbers = try sortOut(try files.names(), segmentBytes: segmentBytes)
+        let numbers = try classifyFiles(try files.names(), segmentBytes: segmentBytes)
         guard let lastNumber = numbers.last else {
-            guard (applied ?? 0) == 0 else { throw Journal.damaged("every segment is missing") }
+            guard (applied ?? 0) == 0 else { throw Journal.corruption("every segment is missing") }
             return
         }
         guard lastNumber <= SegmentHeader.highest else {
-            throw Journal.damaged("a segment has an invalid name", path: "segment-\(hexadecimal(lastNumber))")
+            throw Journal.corruption("a segment has an invalid name", path: "segment-\(hexadecimal(lastNumber))")
         }
         nextNumber = lastNumber + 1
         var next: UInt64?
@@ -46,11 +46,11 @@ struct JournalRecovery {
                 entry: entry)
         }
         lastPosition = (next ?? 1) - 1
-        guard lastPosition >= applied ?? 0 else { throw Journal.damaged("it ends before the backend's checkpoint") }
+        guard lastPosition >= applied ?? 0 else { throw Journal.corruption("it ends before the backend's checkpoint") }
     }
 
     /// Adopts reusable files, deletes others, and returns the numbers of the segments in ascending order.
-    private mutating func sortOut(_ names: [String], segmentBytes: Int) throws(StorageError) -> [UInt64] {
+    private mutating func classifyFiles(_ names: [String], segmentBytes: Int) throws(StorageError) -> [UInt64] {
         for name in names.sorted() where name.hasPrefix("spare-") {
             let file = try files.open(name)
             let fits = file.length == segmentBytes
@@ -70,20 +70,20 @@ struct JournalRecovery {
         let name = "segment-\(hexadecimal(number))"
         let file = try files.open(name)
         let header = try Self.header(file, name)
-        guard header.folder == folder else {
+        guard header.directory == directory else {
             throw StorageError(.foreign, "the journal belongs to another data directory", path: name)
         }
         guard header.number == number else {
-            throw Journal.damaged("a segment's name does not match its header", path: name)
+            throw Journal.corruption("a segment's name does not match its header", path: name)
         }
-        guard file.length >= header.length else { throw Journal.damaged("a segment is truncated", path: name) }
+        guard file.length >= header.length else { throw Journal.corruption("a segment is truncated", path: name) }
         // A gap is harmless only if the backend has all of its entries.
         let expected = next ?? (isDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
-        guard header.firstPosition >= expected else { throw Journal.damaged("segments overlap", path: name) }
+        guard header.firstPosition >= expected else { throw Journal.corruption("segments overlap", path: name) }
         guard header.firstPosition == expected || (isDurable && header.firstPosition <= applied + 1) else {
             // The journal releases entries only after the backend has stored them.
             if isDurable, next == nil, applied == 0 { throw Self.missingDatabase }
-            throw Journal.damaged("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
+            throw Journal.corruption("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
         }
         var segment = JournalSegment(
             header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length)
@@ -104,7 +104,7 @@ struct JournalRecovery {
         do {
             return try file.read(at: 0, into: buffer)
         } catch  where error.cause == "EIO" {
-            throw Journal.damaged("a disk block is unreadable", path: name)
+            throw Journal.corruption("a disk block is unreadable", path: name)
         }
     }
 
@@ -146,11 +146,11 @@ struct JournalRecovery {
         var reader = ByteReader(frame.payload)
         for position in frame.firstPosition...frame.lastPosition {
             guard let decoded = JournalEntry(&reader) else {
-                throw Journal.damaged("entry \(position) is unreadable", path: path)
+                throw Journal.corruption("entry \(position) is unreadable", path: path)
             }
             if position > applied { try entry(position, decoded) }
         }
-        guard reader.isAtEnd else { throw Journal.damaged("a frame has extra bytes after its entries", path: path) }
+        guard reader.isAtEnd else { throw Journal.corruption("a frame has extra bytes after its entries", path: path) }
     }
 
     /// Checks that the end is only torn. A later frame that was written when `position` was already durable proves that
@@ -164,7 +164,7 @@ struct JournalRecovery {
             if StoredFrame.mayStart(bytes, at: offset, durableFrom: position),
                 StoredFrame(bytes, at: offset, salt: salt) != nil
             {
-                throw Journal.damaged("entry \(position) fails verification", path: path)
+                throw Journal.corruption("entry \(position) fails verification", path: path)
             }
             offset += JournalFrame.alignment
         }

@@ -13,11 +13,11 @@ struct JournalReserve {
     /// Greater than `length` once the journal has had a write for which `length` is too short.
     private(set) var wantedLength: Int
     private let longest: Int
-    private let files: JournalFolder
+    private let files: JournalDirectory
     private(set) var isPresent: Bool = false
 
     /// Adopts the file of an earlier process, if it has one of the lengths.
-    init(_ files: JournalFolder, lengths: ClosedRange<Int>) throws(StorageError) {
+    init(_ files: JournalDirectory, lengths: ClosedRange<Int>) throws(StorageError) {
         self.files = files
         longest = lengths.upperBound
         length = lengths.lowerBound

@@ -11,7 +11,7 @@ struct SegmentHeader: Hashable {
     static let magic: UInt64 = 0x0A4C_4E52_4A2D_564B
     static let format: UInt32 = 1
 
-    var folder: UInt64
+    var directory: UInt64
     var number: UInt64
     var firstPosition: UInt64
     /// The length of the whole file; a shorter file was truncated.
@@ -21,13 +21,13 @@ struct SegmentHeader: Hashable {
 
     /// The salt differs for each use of a file in this data directory. Two uses differ in the low half, which alone
     /// guarantees different CRC states, so no frame from an earlier use can be mistaken for a new one.
-    var salt: UInt64 { folder & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
+    var salt: UInt64 { directory & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
 
     var name: String { "segment-\(hexadecimal(number))" }
 
     var bytes: [UInt8] {
         var body = ByteWriter()
-        for word in [folder, number, firstPosition, salt, UInt64(length) << 1 | (isEmpty ? 1 : 0)] {
+        for word in [directory, number, firstPosition, salt, UInt64(length) << 1 | (isEmpty ? 1 : 0)] {
             body.integer(word)
         }
         var writer = ByteWriter()
@@ -38,10 +38,10 @@ struct SegmentHeader: Hashable {
         return used + [UInt8](repeating: 0, count: SegmentHeader.length - used.count)
     }
 
-    init(folder: UInt64, number: UInt64, firstPosition: UInt64, length: Int, isEmpty: Bool = false) {
+    init(directory: UInt64, number: UInt64, firstPosition: UInt64, length: Int, isEmpty: Bool = false) {
         self.length = length
         self.isEmpty = isEmpty
-        self.folder = folder
+        self.directory = directory
         self.number = number
         self.firstPosition = firstPosition
     }
@@ -50,7 +50,7 @@ struct SegmentHeader: Hashable {
     init(_ bytes: UnsafeRawBufferPointer, path: String) throws(StorageError) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt64.self) == SegmentHeader.magic, let format = reader.integer(UInt32.self) else {
-            throw SegmentHeader.damaged(path)
+            throw SegmentHeader.corruption(path)
         }
         guard format == SegmentHeader.format else {
             throw StorageError(
@@ -62,15 +62,15 @@ struct SegmentHeader: Hashable {
         }
         guard let checksum = reader.integer(UInt32.self), let body = reader.bytes(40),
             checksum == CRC32C.checksum(Array(body))
-        else { throw SegmentHeader.damaged(path) }
+        else { throw SegmentHeader.corruption(path) }
         var fields = ByteReader(body)
-        guard let folder = fields.integer(UInt64.self), let number = fields.integer(UInt64.self),
+        guard let directory = fields.integer(UInt64.self), let number = fields.integer(UInt64.self),
             let firstPosition = fields.integer(UInt64.self), fields.integer(UInt64.self) != nil,
             let rest = fields.integer(UInt64.self), let length = Int(exactly: rest >> 1),
             (1...SegmentHeader.highest).contains(number), (1...SegmentHeader.highest).contains(firstPosition)
-        else { throw SegmentHeader.damaged(path) }
+        else { throw SegmentHeader.corruption(path) }
         self.init(
-            folder: folder, number: number, firstPosition: firstPosition, length: length, isEmpty: rest & 1 == 1)
+            directory: directory, number: number, firstPosition: firstPosition, length: length, isEmpty: rest & 1 == 1)
     }
 
     /// The highest valid number. Numbers and positions grow by one, so no journal reaches it, and sums of untrusted
@@ -84,8 +84,8 @@ struct SegmentHeader: Hashable {
         return UInt64(name.dropFirst(prefix.count), radix: 16)
     }
 
-    private static func damaged(_ path: String) -> StorageError {
-        Journal.damaged("the header of a segment fails verification", path: path)
+    private static func corruption(_ path: String) -> StorageError {
+        Journal.corruption("the header of a segment fails verification", path: path)
     }
 }
 

@@ -13,14 +13,14 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private static let freeLimit = 4
     private static let freeCapacity = 2 << 20
 
-    struct Figures {
+    struct Metrics {
         var durable: UInt64
         var syncs: UInt64
         var segments: Int
         var bytes: UInt64
-        var allocatedRoom: Int
+        var allocatedSpace: Int
         var spareBytes: UInt64
-        var reserveRoom: Int?
+        var reserveSpace: Int?
         var reserveCapacity: Int
         var missingSpareBytes: Int
         var missingReserveBytes: Int
@@ -31,9 +31,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             syncs = journal.syncs
             segments = journal.segmentCount
             bytes = journal.bytes
-            allocatedRoom = journal.allocatedRoom
+            allocatedSpace = journal.allocatedSpace
             spareBytes = journal.spareBytes
-            reserveRoom = journal.reserveRoom
+            reserveSpace = journal.reserveSpace
             missingSpareBytes = journal.missingSpareBytes
             reserveCapacity = journal.reserveCapacity
             missingReserveBytes = journal.missingReserveBytes
@@ -49,7 +49,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var released: UInt64?
         var spareChange: SpareChange?
         var isStopping = false
-        var figures: Figures
+        var metrics: Metrics
         var syncTimes = DurationHistogram()
         /// Frames are being written.
         var isBusy = false
@@ -89,11 +89,11 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         self.notify = notify
         self.retryMilliseconds = retryMilliseconds
         self.ballast = ballast
-        monitor = Monitor(State(figures: Figures(journal)))
+        monitor = Monitor(State(metrics: Metrics(journal)))
         if driver == .threads { thread = try WorkerThread("kv-journal") { [self] in run() } }
     }
 
-    var figures: Figures { monitor.look { $0.figures } }
+    var metrics: Metrics { monitor.look { $0.metrics } }
     var syncTimes: DurationHistogram { monitor.look { $0.syncTimes } }
 
     /// Queues the frames and returns an empty one for reuse, if there is any. O(frames), without waiting for the disk.
@@ -158,7 +158,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     func step() -> WorkerStep {
         guard !hasEnded else { return .ended }
         if !unwritten.isEmpty { return writeAgain() }
-        letGather()
+        waitForMoreEntries()
         let work = monitor.look { state -> Work? in
             if state.isStopping { return .stop }
             if !state.queue.isEmpty {
@@ -217,7 +217,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     }
 
     /// Waits for more entries to share the next sync, if more are likely.
-    private func letGather() {
+    private func waitForMoreEntries() {
         let wait = monitor.look { $0.queue.isEmpty || $0.isStopping ? 0 : $0.pacing.wait }
         if wait > 0 { usleep(UInt32(wait)) }
     }
@@ -231,8 +231,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
                 state.free.append(frame)
             }
             state.syncTimes.record(journal.syncNanoseconds)
-            state.pacing.synced(entries: durable - state.figures.durable)
-            state.figures = Figures(journal)
+            state.pacing.synced(entries: durable - state.metrics.durable)
+            state.metrics = Metrics(journal)
             return state.error.take() != nil
         }
         if wasFull { notify(.spaceReturned) }
@@ -248,7 +248,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             case .check: journal.checkSpares()
             case nil: break
             }
-            monitor.update { $0.figures = Figures(journal) }
+            monitor.update { $0.metrics = Metrics(journal) }
             return .worked
         } catch {
             return poison(error)

@@ -25,7 +25,7 @@ extension NodeStorage {
             degradations.noteJournal(nil)
         case .flushFailed(let error):
             degradations.noteFlush(error)
-        case .damagedState(let partition, _):
+        case .corruptState(let partition, _):
             // The stored state is rewritten, because the next start would fail on it. The state in memory is valid: it
             // was verified when it was read, or was created by this process.
             save(partition, state(of: partition))
@@ -36,7 +36,7 @@ extension NodeStorage {
             }
         case .prefetched:
             view.prefetcher.collect()
-        case .damaged, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
+        case .corruptRecord, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
             break  // the core handles these events
         }
     }
@@ -48,7 +48,7 @@ extension NodeStorage {
         startFlushIfDue()
         pauseScrubIfBusy()
         degradations.expire(nowMilliseconds: nowMilliseconds)
-        degradations.lookForHang(nowMilliseconds: nowMilliseconds, longestBatch: longestBatch) { flusher.batchTakes }
+        degradations.detectHang(nowMilliseconds: nowMilliseconds, longestBatch: longestBatch) { flusher.batchDuration }
         view.prefetcher.tick(now: now)
     }
 
@@ -61,11 +61,11 @@ extension NodeStorage {
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
         let isStuck = takeBackStuckFlush()
-        let isMuch =
+        let hasManyChanges =
             view.active.bytes > settings.overlayLimitBytes / 4 || view.active.journalBytes > settings.overlayLimitBytes
             || isAheadOfFreeSpace
         guard !view.isFlushing else {
-            if isMuch {
+            if hasManyChanges {
                 flusher.hurry(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
             } else if schedule.isQuiet {
                 // No client is waiting for the journal, so the disk need not be kept free for it.
@@ -75,7 +75,8 @@ extension NodeStorage {
         }
         guard !view.active.isEmpty, view.unsettled.isEmpty else { return }
         // On a full disk, the space that deletes free is needed now.
-        guard isStuck || isMuch || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil) else {
+        guard isStuck || hasManyChanges || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil)
+        else {
             return
         }
         schedule.beginFlush()
@@ -111,14 +112,14 @@ extension NodeStorage {
         var job = FlushJob(
             generation: generation, digests: digests, newest: newest,
             checkpoint: StorageCheckpoint(
-                position: appended, folder: folder.identity, seed: settings.seed, partitions: view.states.count),
+                position: appended, directory: directory.identity, seed: settings.seed, partitions: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
         manifest.update(generation.touched, from: view, position: appended)
         // Below this level, an older release could flush without updating the manifest.
         if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerParts = view.registerParts
         for (partition, register) in generation.registers {
-            let parts = EngineRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })
+            let parts = BackendRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })
             if parts > 1 { view.registerParts[partition] = max(parts, view.registerParts[partition] ?? 1) }
         }
         job.largeMetadataBytes = reserveUnit
@@ -131,7 +132,7 @@ extension NodeStorage {
     private func startPendingJob() {
         guard let job = pendingJob, job.checkpoint.position <= durable else { return }
         pendingJob = nil
-        flushSign.set(true)
+        flushFlag.set(true)
         flusher.start(job)
     }
 
@@ -143,7 +144,7 @@ extension NodeStorage {
         for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
         flusher.discard(view.endFlush())
         flushed = position
-        flushSign.set(false)
+        flushFlag.set(false)
         degradations.noteFlush(nil)
         noticeLowDisk()
         journal.release(upTo: position)

@@ -2,7 +2,7 @@ import KVProtocols
 import Synchronization
 
 /// Signals to other threads whether the flusher may be working.
-final class FlushSign: Sendable {
+final class FlushFlag: Sendable {
     private let isUp: Atomic<Bool>
 
     init(_ isUp: Bool) { self.isUp = Atomic(isUp) }
@@ -14,7 +14,7 @@ final class FlushSign: Sendable {
 extension NodeStorage {
     /// `nil` when scrubbing is turned off.
     static func makeScrub(
-        _ backend: any StorageBackend, partitions: Int, settings: Settings, sign: FlushSign, driver: WorkerDriver,
+        _ backend: any StorageBackend, partitions: Int, settings: Settings, sign: FlushFlag, driver: WorkerDriver,
         clock: NodeClock, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) -> ScrubThread? {
         guard settings.scrubBytesPerSecond > 0 else { return nil }

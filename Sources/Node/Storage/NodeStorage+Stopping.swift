@@ -23,7 +23,7 @@ extension NodeStorage {
         first = first ?? journalError
         let backendError = attempt { () throws(StorageError) in try backend.close() }
         first = first ?? backendError
-        folder.release()
+        directory.release()
         if let first { throw first }
     }
 
@@ -38,7 +38,7 @@ extension NodeStorage {
         // Failures from here on have the same effect as a crash.
         _ = attempt { () throws(StorageError) in _ = try flusher.finish(abandoning: true) }
         _ = attempt { () throws(StorageError) in try journal.finish(applied: nil) }
-        folder.release()
+        directory.release()
     }
 
     private func flushEverything() throws(StorageError) {
@@ -54,7 +54,8 @@ extension NodeStorage {
         guard !view.active.isEmpty else { return }
         while let partition = view.unsettled.keys.first { _ = try view.settle(PartitionID(UInt16(partition))) }
         let job = makeJob()
-        try job.run(backend, relieve: { [folder] _, holdsValues in folder.ballast.give(keepingHalf: holdsValues) })
+        try job.run(
+            backend, relieve: { [directory] _, holdsValues in directory.ballast.give(keepingHalf: holdsValues) })
         flushed = job.checkpoint.position
         _ = view.endFlush()
     }

@@ -66,7 +66,7 @@ public final class NodeStorage {
     }
 
     let settings: Settings
-    let folder: DataFolder
+    let directory: DataDirectory
     let backend: any StorageBackend
     let view: StorageView
     let journal: JournalThread
@@ -76,7 +76,7 @@ public final class NodeStorage {
     /// Set at the end of `init`.
     let expiry: ExpirySearch?
     /// Set before a flush begins and cleared after it ends. Also set after a crash while the backend has part of one.
-    let flushSign: FlushSign
+    let flushFlag: FlushFlag
     var isScrubPaused = false
 
     /// Frames that are complete but not yet submitted, and the frame to which entries are appended.
@@ -99,7 +99,7 @@ public final class NodeStorage {
     /// The reason why the disk does not accept writes, if any. The node is then degraded, but its data is safe and it
     /// recovers automatically.
     public var degradation: StorageError? {
-        let isShort: Bool = folder.ballast.isShort
+        let isShort: Bool = directory.ballast.isShort
         assert(degradations.hasReason == (degradations.reason(isBallastShort: false) != nil))
         return isShort || degradations.hasReason ? degradations.reason(isBallastShort: isShort) : nil
     }
@@ -117,7 +117,7 @@ public final class NodeStorage {
     /// Whether the disk is full or has less free space than `Settings.reserveBytes`, while the journal still accepts
     /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. Updated by
     /// `statistics`; it ends when a quarter more than the reserve is free.
-    public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: folder.ballast.isShort) }
+    public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
     /// The position up to which the backend has everything.
     var flushed: UInt64
@@ -133,30 +133,32 @@ public final class NodeStorage {
     /// As of the last flush that began.
     var manifest: StorageManifest
 
-    /// Opens the storage in `folder`: reads the backend's metadata and replays the journal. The backend must have been
-    /// opened in the same directory, and belongs to this storage from now on.
+    /// Opens the storage in `directory`: reads the backend's metadata and replays the journal. The backend must have
+    /// been opened in the same directory, and belongs to this storage from now on.
     ///
     /// Cost: O(entries that the backend lacks); after a crash during a flush also O(keys) of the partitions that it
     /// touched.
     /// - Throws: `.damaged` if acknowledged entries may be missing, `.foreign` if the backend, the journal and
     ///   `partitions` do not belong together, `.full` if there is no space for the journal, or the backend's errors.
-    ///   The caller then still has to close `backend` and `folder`.
+    ///   The caller then still has to close `backend` and `directory`.
     public convenience init(
-        folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings,
+        directory: DataDirectory, backend: any StorageBackend, partitions: Int, settings: Settings,
         notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         try self.init(
-            folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .threads,
+            directory: directory, backend: backend, partitions: partitions, settings: settings, driver: .threads,
             notify: notify)
     }
 
     /// Opens a storage without threads. Its journal and its flusher work only in `runWorkers`.
     package convenience init(
-        stepped folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings, clock: NodeClock,
+        stepped directory: DataDirectory, backend: any StorageBackend, partitions: Int, settings: Settings,
+        clock: NodeClock,
         notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         try self.init(
-            folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .caller, clock: clock,
+            directory: directory, backend: backend, partitions: partitions, settings: settings, driver: .caller,
+            clock: clock,
             notify: notify)
     }
 
@@ -166,25 +168,26 @@ public final class NodeStorage {
     }
 
     init(
-        folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings, driver: WorkerDriver,
+        directory: DataDirectory, backend: any StorageBackend, partitions: Int, settings: Settings,
+        driver: WorkerDriver,
         clock: NodeClock = .system, versionCache: VersionCache? = nil,
         notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         self.settings = settings
-        self.folder = folder
+        self.directory = directory
         self.backend = backend
-        unapplied = UnappliedWrites(minimumBytes: folder.ballast.pieceBytes)
+        unapplied = UnappliedWrites(minimumBytes: directory.ballast.pieceBytes)
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
-        degradations = Degradation(path: folder.path)
+        degradations = Degradation(path: directory.path)
         schedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
         var opening = try StorageOpening(
-            backend: backend, partitions: partitions, seed: settings.seed, folder: folder.identity,
+            backend: backend, partitions: partitions, seed: settings.seed, directory: directory.identity,
             versionCache: versionCache)
-        let recovered = try opening.replay(folder.journal, segmentBytes: settings.segmentBytes)
+        let recovered = try opening.replay(directory.journal, segmentBytes: settings.segmentBytes)
         view = opening.view
         manifest = StorageManifest(opening.view)
         changedPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
-        let ballast = folder.ballast
+        let ballast = directory.ballast
         ballast.measureFreeSpace()
         let core = try Journal(
             recovered, segmentBytes: settings.segmentBytes,
@@ -204,12 +207,12 @@ public final class NodeStorage {
             try journal.finish(applied: nil)
             throw error
         }
-        flushSign = FlushSign(!view.active.isEmpty)
+        flushFlag = FlushFlag(!view.active.isEmpty)
         var search: ExpirySearch?
         do {
             search = try ExpirySearch(backend, partitions: partitions, driver: driver, clock: clock, report: notify)
             scrub = try NodeStorage.makeScrub(
-                backend, partitions: partitions, settings: settings, sign: flushSign, driver: driver, clock: clock,
+                backend, partitions: partitions, settings: settings, sign: flushFlag, driver: driver, clock: clock,
                 notify: notify)
         } catch {
             search?.finish()

@@ -11,7 +11,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
         var isPaused = false
-        var figures: ScrubFigures
+        var metrics: ScrubMetrics
     }
 
     private let monitor: Monitor<State>
@@ -29,12 +29,12 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     ) throws(StorageError) {
         self.scrubber = scrubber
         self.clock = clock
-        monitor = Monitor(State(figures: scrubber.figures))
+        monitor = Monitor(State(metrics: scrubber.metrics))
         if driver == .threads { thread = try WorkerThread("kv-scrub") { [self] in run() } }
     }
 
     /// The statistics as of the last step.
-    var figures: ScrubFigures { monitor.look { $0.figures } }
+    var metrics: ScrubMetrics { monitor.look { $0.metrics } }
 
     /// Pauses reading after the current page, or resumes it.
     func setPaused(_ isPaused: Bool) {
@@ -53,7 +53,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
         if isPaused { return .idle }
         switch scrubber.step(now: clock()) {
         case .worked:
-            monitor.look { [figures = scrubber.figures] in $0.figures = figures }
+            monitor.look { [metrics = scrubber.metrics] in $0.metrics = metrics }
             return .worked
         case .wait(let milliseconds):
             delay = milliseconds

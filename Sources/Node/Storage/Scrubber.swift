@@ -49,8 +49,8 @@ struct Scrubber {
     /// The earliest time at which the rate limit allows further reading.
     private var readyAt: UInt64 = 0
     private var passSince: UInt64?
-    private var atPassStart = ScrubFigures()
-    private(set) var figures = ScrubFigures()
+    private var atPassStart = ScrubMetrics()
+    private(set) var metrics = ScrubMetrics()
 
     /// - Parameters:
     ///   - first: the partition at which the first pass begins. A node picks it at random, so that frequent restarts do
@@ -68,8 +68,8 @@ struct Scrubber {
         self.isFlushing = isFlushing
         self.report = report
         partition = first
-        figures.partitions = partitions
-        atPassStart = figures
+        metrics.partitions = partitions
+        atPassStart = metrics
     }
 
     /// Reads one page if the rate limit allows it now. `now` is in milliseconds, by a monotonic clock.
@@ -77,7 +77,7 @@ struct Scrubber {
         guard now >= readyAt else { return .wait(readyAt - now) }
         if passSince == nil {
             passSince = now
-            atPassStart = figures
+            atPassStart = metrics
         }
         do {
             if !hasBegun { try beginPartition() }
@@ -117,7 +117,7 @@ struct Scrubber {
         do throws(StorageError) {
             page = try backend.scan(ScanRequest(partition: id, after: after, limit: limit))
         } catch {
-            try throwIfOver(error)
+            try throwIfUnavailable(error)
             // Only reading the entries one by one shows which key is corrupt.
             singles = limit
             return 0
@@ -147,7 +147,7 @@ struct Scrubber {
                 report(.unreachable(entry.key, request))
                 return
             } catch {
-                try throwIfOver(error)
+                try throwIfUnavailable(error)
                 _ = try verify(entry.key)
             }
         }
@@ -159,9 +159,9 @@ struct Scrubber {
         do throws(StorageError) {
             page = try backend.scan(ScanRequest(partition: id, after: after, limit: 1, values: false))
         } catch {
-            try throwIfOver(error)
+            try throwIfUnavailable(error)
             // Not even the keys can be read, so the scrub cannot continue past this position.
-            figures.unreadable += 1
+            metrics.unreadable += 1
             report(.unreadable(id, error))
             digest = nil
             try leavePartition(now: now)
@@ -183,10 +183,10 @@ struct Scrubber {
         do throws(StorageError) {
             return try backend.read(id, key)
         } catch {
-            try throwIfOver(error)
+            try throwIfUnavailable(error)
             digest = nil
-            figures.damaged += 1
-            report(.damaged(id, key, error))
+            metrics.corrupt += 1
+            report(.corruptRecord(id, key, error))
             return nil
         }
     }
@@ -194,12 +194,12 @@ struct Scrubber {
     private mutating func count(_ key: Key, _ record: Record?) -> Int {
         guard let record else { return 0 }
         let bytes = key.bytes.count + (record.value?.count ?? 0)
-        figures.records += 1
-        figures.bytes += UInt64(bytes)
+        metrics.records += 1
+        metrics.bytes += UInt64(bytes)
         return bytes
     }
 
-    private func throwIfOver(_ error: StorageError) throws(StorageError) {
+    private func throwIfUnavailable(_ error: StorageError) throws(StorageError) {
         if error.code == .poisoned || error.code == .closed || error.isTemporary { throw error }
     }
 
@@ -209,10 +209,10 @@ struct Scrubber {
         hasBegun = true
         do throws(StorageError) {
             _ = try backend.metadata(.partition(id), StorageCheckpoint.stateName)
-            if !isFlushing() { _ = try EngineRegister.read(backend, id) }
+            if !isFlushing() { _ = try BackendRegister.read(backend, id) }
         } catch {
-            try throwIfOver(error)
-            report(.damagedState(id, error))
+            try throwIfUnavailable(error)
+            report(.corruptState(id, error))
         }
         digest = PartitionDigest()
         stored = try storedDigest()
@@ -223,7 +223,7 @@ struct Scrubber {
         do throws(StorageError) {
             return try backend.metadata(.partition(id), StorageCheckpoint.digestName)
         } catch {
-            try throwIfOver(error)
+            try throwIfUnavailable(error)
             digest = nil
             return nil
         }
@@ -255,19 +255,19 @@ struct Scrubber {
         hasBegun = false
         after = nil
         singles = 0
-        partition = (partition + 1) % figures.partitions
-        figures.partitionsDone += 1
-        guard figures.partitionsDone == figures.partitions else { return }
-        figures.partitionsDone = 0
-        figures.passes += 1
+        partition = (partition + 1) % metrics.partitions
+        metrics.partitionsDone += 1
+        guard metrics.partitionsDone == metrics.partitions else { return }
+        metrics.partitionsDone = 0
+        metrics.passes += 1
         let since = passSince ?? now
         passSince = nil
         readyAt = since + limits.passMilliseconds
         report(
             .scrubbed(
                 ScrubPass(
-                    records: figures.records - atPassStart.records, bytes: figures.bytes - atPassStart.bytes,
-                    damaged: figures.damaged - atPassStart.damaged,
-                    unreadable: figures.unreadable - atPassStart.unreadable, milliseconds: now - since)))
+                    records: metrics.records - atPassStart.records, bytes: metrics.bytes - atPassStart.bytes,
+                    corrupt: metrics.corrupt - atPassStart.corrupt,
+                    unreadable: metrics.unreadable - atPassStart.unreadable, milliseconds: now - since)))
     }
 }

@@ -15,22 +15,22 @@ struct StorageCheckpoint: Hashable, Sendable {
     private static let format: UInt8 = 1
 
     var position: UInt64
-    var folder: UInt64
+    var directory: UInt64
     var seed: UInt64
     var partitions: Int
 
     var bytes: [UInt8] {
         var writer = ByteWriter()
         writer.integer(StorageCheckpoint.format)
-        for word in [position, folder, seed] { writer.integer(word) }
+        for word in [position, directory, seed] { writer.integer(word) }
         writer.integer(UInt32(partitions))
         writer.integer(UInt32(0))
         return writer.bytes
     }
 
-    init(position: UInt64, folder: UInt64, seed: UInt64, partitions: Int) {
+    init(position: UInt64, directory: UInt64, seed: UInt64, partitions: Int) {
         self.position = position
-        self.folder = folder
+        self.directory = directory
         self.seed = seed
         self.partitions = partitions
     }
@@ -38,10 +38,10 @@ struct StorageCheckpoint: Hashable, Sendable {
     init?(_ bytes: UnsafeRawBufferPointer) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt8.self) == StorageCheckpoint.format, let position = reader.integer(UInt64.self),
-            let folder = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
+            let directory = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
             let partitions = reader.integer(UInt32.self), reader.integer(UInt32.self) != nil, reader.isAtEnd
         else { return nil }
-        self.init(position: position, folder: folder, seed: seed, partitions: Int(partitions))
+        self.init(position: position, directory: directory, seed: seed, partitions: Int(partitions))
     }
 }
 

@@ -86,32 +86,33 @@ public struct StorageConversion {
     ) throws(StorageError) -> Summary {
         if try isHandedOver() { return Summary(records: 0, bytes: 0, wasResumed: true) }
         try source.drainJournal(partitions, disk)
-        let folder = try DataFolder(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
-        defer { folder.release() }
+        let directory = try DataDirectory(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
+        defer { directory.release() }
         let old = try source.open(partitions)
-        let result = Result { () throws(StorageError) in try convert(old, folder, nodeNames, report) }
+        let result = Result { () throws(StorageError) in try convert(old, directory, nodeNames, report) }
         try old.close()
         let (summary, lock) = try result.get()
         defer { lock.release() }
         try copyOtherFiles()
-        try handOver(folder.identity)
+        try handOver(directory.identity)
         return summary
     }
 
     /// Returns with the new directory's lock held, so that no other process can use it before it has its marker.
     private func convert(
-        _ old: any StorageBackend, _ folder: DataFolder,
+        _ old: any StorageBackend, _ directory: DataDirectory,
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
     ) throws(StorageError) -> (Summary, any StorageLock) {
         guard let checkpoint = try StorageOpening.checkpoint(of: old) else {
             throw StorageError(.foreign, "there is nothing to convert: no node has used this directory")
         }
         let note = ConversionNote(
-            identity: folder.identity, position: checkpoint.position, sourceType: source.type, targetType: target.type,
+            identity: directory.identity, position: checkpoint.position, sourceType: source.type,
+            targetType: target.type,
             partitions: partitions)
-        let (lock, isResumed) = try DataFolder.beginConversion(into: target.path, note: note, disk)
+        let (lock, isResumed) = try DataDirectory.beginConversion(into: target.path, note: note, disk)
         do throws(StorageError) {
-            let new = try openTarget(for: folder.identity, isResumed: isResumed)
+            let new = try openTarget(for: directory.identity, isResumed: isResumed)
             let result = Result { () throws(StorageError) -> Summary in
                 var copy = try ConversionCopy(
                     from: old, to: new, partitions: partitions, seed: checkpoint.seed, limits: limits,
@@ -123,7 +124,7 @@ public struct StorageConversion {
             }
             try new.close()
             let summary = try result.get()
-            try DataFolder.copyJournal(from: source.path, to: target.path, disk)
+            try DataDirectory.copyJournal(from: source.path, to: target.path, disk)
             return (summary, lock)
         } catch {
             lock.release()
@@ -139,13 +140,13 @@ public struct StorageConversion {
         } catch {
             // The directory remains usable for another backend. The error to report is the reason why this one does not
             // open.
-            if !isResumed { do { try DataFolder.abandonConversion(into: target.path, disk) } catch {} }
+            if !isResumed { do { try DataDirectory.abandonConversion(into: target.path, disk) } catch {} }
             throw error
         }
         guard new.capabilities.durable else {
             try new.close()
             // Nothing was written for this backend, so the directory remains usable for another one.
-            try DataFolder.abandonConversion(into: target.path, disk)
+            try DataDirectory.abandonConversion(into: target.path, disk)
             throw StorageError(
                 .unsupported,
                 """
@@ -165,7 +166,7 @@ public struct StorageConversion {
             for name in try disk.names(in: target.path) where !earlierNames.contains(name) {
                 try removeTree("\(target.path)/\(name)")
             }
-            try DataFolder.abandonConversion(into: target.path, disk)
+            try DataDirectory.abandonConversion(into: target.path, disk)
             throw error
         }
         return new
@@ -174,19 +175,19 @@ public struct StorageConversion {
     /// Completes a conversion that was interrupted after the old directory was retired, when nothing is left to copy.
     /// The note in the new directory must match the arguments of this call.
     private func isHandedOver() throws(StorageError) -> Bool {
-        guard let successor = try DataFolder.successor(of: source.path, disk) else { return false }
+        guard let successor = try DataDirectory.successor(of: source.path, disk) else { return false }
         let converted = StorageError(
             .foreign, "this data directory was already converted to \(successor)", path: source.path)
         // Older releases recorded the path as it was given, including symbolic links.
-        guard [successor, DataFolder.place(of: successor)].contains(target.path),
-            try DataFolder.conversionNote(in: target.path, disk) != nil
+        guard [successor, DataDirectory.place(of: successor)].contains(target.path),
+            try DataDirectory.conversionNote(in: target.path, disk) != nil
         else {
             throw converted
         }
         let lock = try disk.lock("\(target.path)/.kv/lock")
         defer { lock.release() }
-        guard let note = try DataFolder.conversionNote(in: target.path, disk) else { throw converted }
-        let identity = try DataFolder.marker("\(source.path)/.kv/\(DataFolder.markerName)", disk).identity
+        guard let note = try DataDirectory.conversionNote(in: target.path, disk) else { throw converted }
+        let identity = try DataDirectory.marker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).identity
         let mine = ConversionNote(
             identity: identity, position: note.position, sourceType: source.type, targetType: target.type,
             partitions: partitions)
@@ -204,9 +205,9 @@ public struct StorageConversion {
     }
 
     private func handOver(_ identity: UInt64) throws(StorageError) {
-        try DataFolder.finishConversion(
+        try DataDirectory.finishConversion(
             from: source.path, to: target.path, type: target.type, identity: identity,
-            level: DataFolder.marker("\(source.path)/.kv/\(DataFolder.markerName)", disk).level, disk)
+            level: DataDirectory.marker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).level, disk)
     }
 }
 
@@ -215,14 +216,14 @@ extension StorageConversion.Place {
     func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
         // A directory that is partly moved aside may already lack its marker. It is rejected below, with a message that
         // explains the remedy.
-        let isHalfSetAside = try DataFolder.isBeingSetAside(path, disk)
-        let occupant = try DataFolder.occupant(of: path, disk)
+        let isHalfSetAside = try DataDirectory.isBeingSetAside(path, disk)
+        let occupant = try DataDirectory.occupant(of: path, disk)
         guard isHalfSetAside || occupant == type else {
             throw StorageError(
                 .foreign, "the directory contains no node data for the backend '\(type)'",
                 path: path)
         }
-        let folder = try DataFolder(path: path, backendType: type, disk: disk, newIdentity: nil)
+        let directory = try DataDirectory(path: path, backendType: type, disk: disk, newIdentity: nil)
         let backend = try open(partitions)
         let storage: NodeStorage
         do throws(StorageError) {
@@ -234,7 +235,7 @@ extension StorageConversion.Place {
             let seed = try StorageOpening.checkpoint(of: backend)?.seed ?? 0
             // The journal gets no entries, so only space for its header is taken.
             storage = try NodeStorage(
-                folder: folder, backend: backend, partitions: partitions,
+                directory: directory, backend: backend, partitions: partitions,
                 settings: NodeStorage.Settings(seed: seed, segmentBytes: 64 << 10), driver: .threads, notify: { _ in })
         } catch {
             try backend.close()

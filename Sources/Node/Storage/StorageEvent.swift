@@ -18,7 +18,7 @@ public enum StorageEvent: Sendable {
     case flushFailed(StorageError)
     /// The scrub read this record of the backend twice, and it was unreadable or failed verification. The overlay may
     /// have a newer one by now.
-    case damaged(PartitionID, Key, StorageError)
+    case corruptRecord(PartitionID, Key, StorageError)
     /// The scrub could not read the rest of the backend's partition, not even its keys. Reported once per pass.
     case unreadable(PartitionID, StorageError)
     /// The backend's records of the partition did not match their stored digest when the scrub read them: some are
@@ -28,7 +28,7 @@ public enum StorageEvent: Sendable {
     /// has records that fail their checksum. The core has to compare them.
     case unverified(PartitionID)
     /// The stored state of the partition fails verification. It is rewritten automatically.
-    case damagedState(PartitionID, StorageError)
+    case corruptState(PartitionID, StorageError)
     /// The backend holds expired values of these keys. The overlay may have newer ones.
     case expired(PartitionID, [Key])
     /// The scrub has completed a pass over the whole backend.

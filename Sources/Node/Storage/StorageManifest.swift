@@ -18,7 +18,7 @@ struct StorageManifest: Sendable {
         var register: UInt32 = 0
 
         /// Represents a transaction record that could not be read. Checksums of versions are always odd.
-        static let damagedRegister: UInt32 = 2
+        static let corruptRegister: UInt32 = 2
     }
 
     private(set) var position: UInt64 = 0
@@ -45,7 +45,7 @@ struct StorageManifest: Sendable {
                 entry.register = CRC32C.checksum(Array(version.description.utf8)) | 1
             }
         } catch {
-            entry.register = Entry.damagedRegister
+            entry.register = Entry.corruptRegister
         }
         return entry
     }

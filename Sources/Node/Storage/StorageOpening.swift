@@ -10,7 +10,7 @@ import KVProtocols
 /// against the manifest.
 struct StorageOpening {
     let view: StorageView
-    private let folder: UInt64
+    private let directory: UInt64
     private let partitions: Int
     /// `nil` for a backend that is not durable.
     private(set) var applied: UInt64?
@@ -25,16 +25,16 @@ struct StorageOpening {
     private(set) var changed: Set<Int> = []
 
     init(
-        backend: any StorageBackend, partitions: Int, seed: UInt64, folder: UInt64, versionCache: VersionCache?
+        backend: any StorageBackend, partitions: Int, seed: UInt64, directory: UInt64, versionCache: VersionCache?
     ) throws(StorageError) {
         precondition(partitions > 0 && partitions <= Slot.count, "the number of partitions must be 1 to \(Slot.count)")
         view = StorageView(backend: backend, partitions: partitions, seed: seed, versionCache: versionCache)
-        self.folder = folder
+        self.directory = directory
         self.partitions = partitions
         corrections = [UInt64?](repeating: 0, count: partitions)
         let checkpoint = try StorageOpening.checkpoint(of: backend)
         if let checkpoint {
-            try StoreOwnership(of: backend, partitions: partitions).check(for: folder)
+            try StoreOwnership(of: backend, partitions: partitions).check(for: directory)
             guard checkpoint.partitions == partitions else {
                 throw StorageError(
                     .foreign,
@@ -47,7 +47,7 @@ struct StorageOpening {
         applied = backend.capabilities.durable ? checkpoint?.position ?? 0 : nil
         for partition in 0..<partitions { try loadMetadata(partition) }
         for partition in stale { corrections[partition] = nil }
-        if let checkpoint, let check = try EngineCheck(backend, seed: checkpoint.seed) {
+        if let checkpoint, let check = try BackendCheck(backend, seed: checkpoint.seed) {
             let differing = try check.changed((0..<partitions).map { stale.contains($0) ? nil : view.digests[$0] })
             if checkpoint.seed != seed { changed = differing }
             stale.formUnion(differing)
@@ -59,12 +59,12 @@ struct StorageOpening {
         manifest = try storedManifest()
     }
 
-    mutating func replay(_ files: JournalFolder, segmentBytes: Int) throws(StorageError) -> JournalRecovery {
+    mutating func replay(_ files: JournalDirectory, segmentBytes: Int) throws(StorageError) -> JournalRecovery {
         let isDurable = applied != nil
         let isAtomic = view.backend.capabilities.atomicBatches
         if let manifest, manifest.position == applied { compare(with: manifest) }
         let recovered = try JournalRecovery(
-            files: files, folder: folder, segmentBytes: segmentBytes, applied: self.applied
+            files: files, directory: directory, segmentBytes: segmentBytes, applied: self.applied
         ) { position, entry throws(StorageError) in
             // A backend that is not durable starts empty: replaying only the end of its journal would give a state that
             // never existed.
@@ -104,7 +104,7 @@ struct StorageOpening {
             corrections[partition] = expected.total &- found.total
             if found.total != expected.total { stale.insert(partition) }
             if found.state != expected.state { lostStates.insert(partition) }
-            if found.register != expected.register { view.damagedRegisters.insert(partition) }
+            if found.register != expected.register { view.corruptRegisters.insert(partition) }
         }
     }
 
@@ -160,17 +160,18 @@ struct StorageOpening {
     /// from its leader.
     private func loadRegister(_ partition: Int) throws(StorageError) {
         do throws(StorageError) {
-            guard let found = try EngineRegister.register(view.backend, PartitionID(UInt16(partition))) else { return }
+            guard let found = try BackendRegister.register(view.backend, PartitionID(UInt16(partition))) else { return }
             view.load(found.register, of: partition, parts: found.parts)
         } catch  where error.code == .damaged {
-            view.damagedRegisters.insert(partition)
+            view.corruptRegisters.insert(partition)
         }
     }
 
     /// Returns the partition whose records changed.
     private mutating func apply(_ entry: JournalEntry) throws(StorageError) -> Int? {
         if let partition = entry.partition, Int(partition.rawValue) >= partitions {
-            throw Journal.damaged("an entry refers to partition \(partition), but the partition count is \(partitions)")
+            throw Journal.corruption(
+                "an entry refers to partition \(partition), but the partition count is \(partitions)")
         }
         switch entry {
         case .put(let partition, let key, let record):

@@ -23,7 +23,7 @@ public struct StorageStatistics: Hashable, Sendable {
     /// Position up to which the backend has everything.
     public var flushed: UInt64
     /// All zero when scrubbing is turned off.
-    public var scrub: ScrubFigures
+    public var scrub: ScrubMetrics
     /// The space that the node takes besides its backend: the journal with its spare files, and the ballast.
     package var reservedBytes: UInt64 = 0
     /// The bytes that are missing from the journal's reserve and the ballast.

@@ -15,7 +15,7 @@ final class StorageView {
     var states: [PartitionState]
     private var registers: [Int: Register] = [:]
     /// Partitions whose transaction record could not be read when the data directory was opened.
-    var damagedRegisters: Set<Int> = []
+    var corruptRegisters: Set<Int> = []
     /// How many parts of each partition's transaction record the backend may have.
     var registerParts: [Int: Int] = [:]
     var digests: [PartitionDigest]
@@ -182,13 +182,13 @@ final class StorageView {
 
     /// - Throws: `.damaged`
     func register(of partition: PartitionID) throws(StorageError) -> Register? {
-        guard !damagedRegisters.contains(Int(partition.rawValue)) else { throw EngineRegister.damaged(partition) }
+        guard !corruptRegisters.contains(Int(partition.rawValue)) else { throw BackendRegister.corruption(partition) }
         return registers[Int(partition.rawValue)]
     }
 
     func save(_ partition: PartitionID, _ register: Register) {
         let index = Int(partition.rawValue)
-        damagedRegisters.remove(index)
+        corruptRegisters.remove(index)
         registers[index] = register
         active.setRegister(index, register)
     }
@@ -203,7 +203,7 @@ final class StorageView {
         let index = Int(partition.rawValue)
         states[index] = .empty
         registers[index] = nil
-        damagedRegisters.remove(index)
+        corruptRegisters.remove(index)
         digests[index] = PartitionDigest()
         unsettled[index] = nil
         versions.forget(index)

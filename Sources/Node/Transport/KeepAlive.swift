@@ -28,23 +28,23 @@ struct KeepAlive {
     }
 
     // Events since the last tick. The clock is read only there, not at every read and write.
-    var hasHeard = false
-    var hasSaid = false
+    var hasReceived = false
+    var hasSent = false
     var hasCarriedMessages = false
     /// Whether the accepting side's last ping announced that it will ping rarely.
     var isPeerIdle = false
     private(set) var isIdle = false
 
     private let isDialer: Bool
-    private var heardAt: NIODeadline
-    private var saidAt: NIODeadline
+    private var receivedAt: NIODeadline
+    private var sentAt: NIODeadline
     private var usedAt: NIODeadline
     private var paddedAt: NIODeadline
 
     init(isDialer: Bool, now: NIODeadline) {
         self.isDialer = isDialer
-        heardAt = now
-        saidAt = now
+        receivedAt = now
+        sentAt = now
         usedAt = now
         paddedAt = now
     }
@@ -53,24 +53,24 @@ struct KeepAlive {
     ///   - mayIdle: whether all nodes understand idle pings.
     ///   - isIdleRound: true once per `idleDialerPing`. Pings cost less CPU time when they are sent together.
     mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
-        if hasHeard { heardAt = now }
-        if hasSaid { saidAt = now }
+        if hasReceived { receivedAt = now }
+        if hasSent { sentAt = now }
         if hasCarriedMessages { usedAt = now }
-        (hasHeard, hasSaid, hasCarriedMessages) = (false, false, false)
+        (hasReceived, hasSent, hasCarriedMessages) = (false, false, false)
         let wasIdle = isIdle
         if isDialer {
             isIdle = isPeerIdle && now - usedAt >= intervals.dialerIdleAfter
-            if wasIdle, !isIdle { heardAt = now }
+            if wasIdle, !isIdle { receivedAt = now }
         } else {
             isIdle = mayIdle && now - usedAt >= intervals.acceptorIdleAfter
         }
-        if now - heardAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
-        if isIdle, !isDialer { return !wasIdle || now - saidAt >= intervals.idleAcceptorPing ? .idlePing : .none }
+        if now - receivedAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
+        if isIdle, !isDialer { return !wasIdle || now - sentAt >= intervals.idleAcceptorPing ? .idlePing : .none }
         // A route can change under an open connection, and small messages would not show its new MTU.
         if isDialer, mayIdle, isIdleRound, now - paddedAt >= intervals.largePings {
             paddedAt = now
             return .largePings
         }
-        return (isIdle ? !wasIdle || isIdleRound : now - saidAt >= intervals.ping) ? .ping : .none
+        return (isIdle ? !wasIdle || isIdleRound : now - sentAt >= intervals.ping) ? .ping : .none
     }
 }

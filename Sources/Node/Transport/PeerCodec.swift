@@ -53,10 +53,10 @@ public enum PeerCodec {
         guard end > position else { return nil }
         let range = position..<end
         position = end
-        let room = prefixLength + sizer.count
-        buffer.clear(minimumCapacity: room)
-        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
-            var writer = PeerWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[..<room]))
+        let capacity = prefixLength + sizer.count
+        buffer.clear(minimumCapacity: capacity)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { bytes in
+            var writer = PeerWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[..<capacity]))
             writer.put(0 as UInt32)
             writer.put(PeerFrameKind.messages.rawValue)
             for index in range { writer.put(messages[index]) }
@@ -72,16 +72,16 @@ public enum PeerCodec {
         _ content: UnsafeRawBufferPointer, into messages: inout [PeerMessage]
     ) throws(PeerCodecError) -> Int {
         let before = messages.count
-        var damaged = 0
+        var corrupt = 0
         var reader = PeerReader(content)
         do throws(PeerCodecError) {
             while reader.left > 0 {
-                if let message = try reader.message() { messages.append(message) } else { damaged += 1 }
+                if let message = try reader.message() { messages.append(message) } else { corrupt += 1 }
             }
         } catch {
             messages.removeSubrange(before...)
             throw error
         }
-        return damaged
+        return corrupt
     }
 }

@@ -9,12 +9,12 @@ extension PeerConnection {
         fileprivate var position = 0
         /// The last frame, whose memory is reused for the next one if the channel has sent it.
         fileprivate var spare = ByteBuffer()
-        fileprivate var parcel: PeerParcel?
+        fileprivate var parcel: OutgoingLargeFrame?
         /// The number of the parcel's parts that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsent = 0
-        /// Whether `drain` is running. `hasRoom` records whether parts were sent while it ran.
+        /// Whether `drain` is running. `hasSpace` records whether parts were sent while it ran.
         fileprivate var isBusy = false
-        fileprivate var hasRoom = false
+        fileprivate var hasSpace = false
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var left: Int { waiting.count - position }
@@ -29,9 +29,9 @@ extension PeerConnection {
     private static let partsPerTurn = 16
     private static let spareBytes: Int = 16 << 10
 
-    func say(_ frame: ByteBuffer) {
+    func sendFrame(_ frame: ByteBuffer) {
         guard !isClosed, !sending.isInsideFrame else { return }
-        keepAlive.hasSaid = true
+        keepAlive.hasSent = true
         channel.writeAndFlush(frame, promise: nil)
     }
 
@@ -50,7 +50,7 @@ extension PeerConnection {
         sending.isBusy = true
         var parts = 0
         repeat {
-            sending.hasRoom = false
+            sending.hasSpace = false
             while !isClosed, channel.isWritable, parts < Self.partsPerTurn {
                 let hasWritten = sending.isInsideFrame ? false : writeMessages()
                 guard writePart() || hasWritten else { break }
@@ -58,7 +58,7 @@ extension PeerConnection {
                 // With TLS, the channel's writability reflects only the data that has been flushed.
                 channel.flush()
             }
-        } while sending.hasRoom && parts < Self.partsPerTurn
+        } while sending.hasSpace && parts < Self.partsPerTurn
         sending.isBusy = false
         if parts == Self.partsPerTurn { channel.eventLoop.assumeIsolated().execute { self.drain() } }
     }
@@ -75,7 +75,7 @@ extension PeerConnection {
         guard let measured = PeerCodec.write(sending.waiting, from: &sending.position, to: &frame) else { return false }
         let messages = sending.position - start
         outbox.release(measured + messages * MemoryLayout<PeerMessage>.stride)
-        keepAlive.hasSaid = true
+        keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
         hub.counted(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
@@ -95,8 +95,8 @@ extension PeerConnection {
         else { return false }
         for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
         sending.unsent += 1
-        channel.write(last).assumeIsolated().whenComplete { _ in self.partLeft() }
-        keepAlive.hasSaid = true
+        channel.write(last).assumeIsolated().whenComplete { _ in self.partWasSent() }
+        keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
         hub.counted(
             sentFrames: !parcel.isWhole || parcel.isOver ? 1 : 0, bytes: buffers.reduce(0) { $0 + $1.readableBytes },
@@ -116,13 +116,13 @@ extension PeerConnection {
             return PeerCodec.frame(of: [message], from: &position, allocator: allocator)?.buffer
         } then: { [self] frame in
             guard !isClosed, let frame else { return }
-            sending.parcel = PeerParcel(frame, isWhole: hub.level < ClusterLevel.pieces)
+            sending.parcel = OutgoingLargeFrame(frame, isWhole: hub.level < ClusterLevel.pieces)
             drain()
         }
     }
 
-    private func partLeft() {
+    private func partWasSent() {
         sending.unsent = max(0, sending.unsent - 1)
-        if sending.isBusy { sending.hasRoom = true } else { drain() }
+        if sending.isBusy { sending.hasSpace = true } else { drain() }
     }
 }

@@ -34,7 +34,7 @@ final class PeerConnection: ChannelInboundHandler {
     private var received: [PeerMessage] = []
     /// The most recently delivered messages. Their array is reused for the next ones if the node has released it.
     private var delivered: [PeerMessage] = []
-    private var assembly = PeerAssembly()
+    private var assembly = IncomingLargeFrame()
     /// Fully received large frames that wait to be decoded. There are at most as many as the other side may have in
     /// transit.
     private var undecoded: [ByteBuffer] = []
@@ -53,7 +53,7 @@ final class PeerConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosed else { return }
         var part = unwrapInboundIn(data)
-        keepAlive.hasHeard = true
+        keepAlive.hasReceived = true
         if unread.readableBytes == 0 {
             unread = part
         } else {
@@ -114,7 +114,7 @@ final class PeerConnection: ChannelInboundHandler {
             try takeMessages(frame)
         case (.piece, .accepted, true):
             keepAlive.hasCarriedMessages = true
-            hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, damaged: 0)
+            hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
             if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
         case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
         case (.ping, .accepted, false): break
@@ -132,10 +132,11 @@ final class PeerConnection: ChannelInboundHandler {
             guard messages.count == 1, case .journal(.remembered(let mark?)) = messages[0] else {
                 throw .malformed(.hello)
             }
-            hub.reminded(of: mark, on: self)
-        case (.turnedAway, .dialled, false):
+            hub.receivedMark(of: mark, on: self)
+        case (.rejected, .dialled, false):
             hub.refused(
-                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in PeerNotice.reason(bytes) }, on: self
+                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in PeerControlFrame.reason(bytes) },
+                on: self
             )
         default: throw .unknownTag(.frame, kind)
         }
@@ -147,11 +148,11 @@ final class PeerConnection: ChannelInboundHandler {
             received.removeAll(keepingCapacity: received.capacity <= Self.keptMessages)
         }
         let before = received.count
-        let damaged = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
+        let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
             try PeerCodec.decode(bytes, into: &received)
         }
         hub.counted(
-            frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, damaged: damaged)
+            frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, corrupt: corrupt)
     }
 
     /// Decodes on another thread, because copying and verifying a large value takes so long that peers would consider
@@ -162,18 +163,18 @@ final class PeerConnection: ChannelInboundHandler {
         hub.inBackground {
             Result { () throws(PeerCodecError) -> ([PeerMessage], Int) in
                 var messages: [PeerMessage] = []
-                let damaged = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
+                let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
                     try PeerCodec.decode(bytes, into: &messages)
                 }
-                return (messages, damaged)
+                return (messages, corrupt)
             }
         } then: { [self] result in
             isDecoding = false
             guard !isClosed else { return }
             defer { if !isClosed, !undecoded.isEmpty { decodeLarge(undecoded.removeFirst()) } }
             switch result {
-            case .success((let messages, let damaged)):
-                hub.counted(messages: messages.count, damaged: damaged)
+            case .success((let messages, let corrupt)):
+                hub.counted(messages: messages.count, corrupt: corrupt)
                 hub.received(messages, on: self)
             case .failure(let error): hub.malformed(self, error)
             }
@@ -196,14 +197,14 @@ final class PeerConnection: ChannelInboundHandler {
         guard !isClosed else { return }
         isClosed = true
         if let reason {
-            channel.writeAndFlush(PeerNotice.turnedAway(reason, allocator: channel.allocator)).assumeIsolated()
+            channel.writeAndFlush(PeerControlFrame.rejected(reason, allocator: channel.allocator)).assumeIsolated()
                 .whenComplete { _ in self.channel.close(promise: nil) }
         } else {
             channel.close(promise: nil)
         }
         hub.closed(self, dropped: sending.left)
         sending = Sending()
-        assembly = PeerAssembly()
+        assembly = IncomingLargeFrame()
         (undecoded, delivered) = ([], [])
         unread = ByteBuffer()
     }

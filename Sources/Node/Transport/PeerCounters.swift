@@ -10,11 +10,11 @@ public struct PeerCounters: Hashable, Sendable {
     /// first.
     public var dropped: UInt64 = 0
     /// Received messages whose record did not match its checksum.
-    public var damaged: UInt64 = 0
+    public var corrupt: UInt64 = 0
     /// Connections closed because of invalid input.
     public var malformed: UInt64 = 0
     /// Connections that this node rejected, or that peers rejected.
-    public var turnedAway: UInt64 = 0
+    public var rejected: UInt64 = 0
 
     public init() {}
 }

@@ -6,21 +6,21 @@ internal import Synchronization
 final class PeerDirectory: Sendable {
     private let outboxes = Mutex<[NodeID: PeerOutbox]>([:])
     private let reported = Mutex<Set<NodeID>>([])
-    private let missing = Mutex<[NodeID: PeerTrouble]>([:])
-    private let complaints = Mutex<[NodeID]>([])
-    private let figures = Mutex(PeerCounters())
+    private let missing = Mutex<[NodeID: PeerLinkFailure]>([:])
+    private let missedByNodes = Mutex<[NodeID]>([])
+    private let metrics = Mutex(PeerCounters())
 
     var connected: [NodeID] { reported.locked { $0.sorted() } }
-    var counters: PeerCounters { figures.locked { $0 } }
+    var counters: PeerCounters { metrics.locked { $0 } }
 
-    var troubles: [PeerTrouble] { missing.locked { $0.values.sorted { $0.peer.node < $1.peer.node } } }
+    var troubles: [PeerLinkFailure] { missing.locked { $0.values.sorted { $0.peer.node < $1.peer.node } } }
 
     var missedBy: [NodeID] {
-        get { complaints.locked { $0 } }
-        set { complaints.locked { $0 = newValue } }
+        get { missedByNodes.locked { $0 } }
+        set { missedByNodes.locked { $0 = newValue } }
     }
 
-    func setTrouble(_ trouble: PeerTrouble?, of node: NodeID) {
+    func setTrouble(_ trouble: PeerLinkFailure?, of node: NodeID) {
         missing.locked { $0[node] = trouble }
     }
 
@@ -39,6 +39,6 @@ final class PeerDirectory: Sendable {
     }
 
     func count(_ change: (inout PeerCounters) -> Void) {
-        figures.locked { change(&$0) }
+        metrics.locked { change(&$0) }
     }
 }

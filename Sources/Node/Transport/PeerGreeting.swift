@@ -8,7 +8,7 @@ enum PeerFrameKind: UInt8 {
     /// The accepting side's response, in the same format.
     case welcome = 2
     /// A rejection instead of a welcome. The connection is closed afterwards.
-    case turnedAway = 3
+    case rejected = 3
     /// Shows that the sender is alive, when it has nothing else to send. Since level 8, content from the accepting
     /// side announces that further pings will be rare: see `KeepAlive`. Content from the dialing side is padding.
     case ping = 4
@@ -25,7 +25,7 @@ struct PeerHello: Hashable {
 
     var identity: NodeIdentity
     /// The node that the sender expects at the other end.
-    var meant: NodeID
+    var expectedPeer: NodeID
     /// Increases with each connection that a process dials, so that the older of two connections has the lower number.
     /// Its upper half is a random ID of the process. A welcome has only that half.
     var generation: UInt64
@@ -49,16 +49,16 @@ struct PeerHello: Hashable {
         buffer.writeInteger(identity.node.rawValue, endianness: .little)
         buffer.writeInteger(identity.incarnation, endianness: .little)
         buffer.writeInteger(identity.boot, endianness: .little)
-        buffer.writeInteger(meant.rawValue, endianness: .little)
+        buffer.writeInteger(expectedPeer.rawValue, endianness: .little)
         buffer.writeInteger(generation, endianness: .little)
         buffer.writeInteger(UInt16(name.count), endianness: .little)
         buffer.writeBytes(name)
         return buffer
     }
 
-    init(identity: NodeIdentity, meant: NodeID, generation: UInt64, level: Int) {
+    init(identity: NodeIdentity, expectedPeer: NodeID, generation: UInt64, level: Int) {
         self.identity = identity
-        self.meant = meant
+        self.expectedPeer = expectedPeer
         self.generation = generation
         self.level = level
     }
@@ -76,7 +76,7 @@ struct PeerHello: Hashable {
         let node = NodeID(try reader.number(UInt32.self))
         let incarnation = try reader.number(UInt64.self)
         let boot = try reader.number(UInt64.self)
-        meant = NodeID(try reader.number(UInt32.self))
+        expectedPeer = NodeID(try reader.number(UInt32.self))
         generation = try reader.number(UInt64.self)
         let length = Int(try reader.number(UInt16.self))
         guard length <= PeerHello.maximumNameLength else { throw .malformed(.hello) }
@@ -89,7 +89,7 @@ struct PeerHello: Hashable {
 }
 
 /// Frames that contain only a text, or nothing.
-enum PeerNotice {
+enum PeerControlFrame {
     private static let maximumTextLength = 1024
 
     static func ping(isIdle: Bool = false, allocator: ByteBufferAllocator) -> ByteBuffer {
@@ -112,11 +112,11 @@ enum PeerNotice {
         return buffer
     }()
 
-    static func turnedAway(_ reason: String, allocator: ByteBufferAllocator) -> ByteBuffer {
+    static func rejected(_ reason: String, allocator: ByteBufferAllocator) -> ByteBuffer {
         let text = Array(reason.utf8.prefix(maximumTextLength))
         var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + text.count)
         buffer.writeInteger(UInt32(1 + text.count), endianness: .little)
-        buffer.writeInteger(PeerFrameKind.turnedAway.rawValue)
+        buffer.writeInteger(PeerFrameKind.rejected.rawValue)
         buffer.writeBytes(text)
         return buffer
     }

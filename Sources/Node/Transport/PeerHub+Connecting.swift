@@ -46,11 +46,11 @@ extension PeerHub {
     /// connections during shutdown.
     func prepare(_ channel: any Channel, role: PeerConnection.Role) -> EventLoopFuture<Void> {
         channel.closeOnExec()
-        let isStranger = role == .accepted
+        let isInbound = role == .accepted
         guard phase == .running,
-            !isStranger
+            !isInbound
                 || connections.values.count(where: { $0.role == .accepted && !$0.isEstablished })
-                    < settings.maximumStrangers
+                    < settings.maximumUnidentified
         else { return loop.makeFailedFuture(ChannelError.inappropriateOperationForState) }
         let connection = PeerConnection(role: role, channel: channel, hub: self)
         let key = ObjectIdentifier(channel)
@@ -59,7 +59,7 @@ extension PeerHub {
         return channel.eventLoop.makeCompletedFuture {
             let pipeline = channel.pipeline.syncOperations
             certificates?.track(channel, isPeer: true)
-            if let certificates { try pipeline.addHandler(certificates.peerHandler(isAccepted: isStranger)) }
+            if let certificates { try pipeline.addHandler(certificates.peerHandler(isAccepted: isInbound)) }
             try pipeline.addHandler(connection)
         }
     }
@@ -113,12 +113,13 @@ extension PeerHub {
                 continue
             }
             connection.outbox?.tick()
-            if wasHeldUp { connection.keepAlive.hasHeard = true }
+            if wasHeldUp { connection.keepAlive.hasReceived = true }
             switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdleRound: isIdleRound) {
             case .none: break
-            case .ping: connection.say(PeerNotice.ping(allocator: connection.channel.allocator))
-            case .idlePing: connection.say(PeerNotice.ping(isIdle: true, allocator: connection.channel.allocator))
-            case .largePings: connection.say(PeerNotice.largePings)
+            case .ping: connection.sendFrame(PeerControlFrame.ping(allocator: connection.channel.allocator))
+            case .idlePing:
+                connection.sendFrame(PeerControlFrame.ping(isIdle: true, allocator: connection.channel.allocator))
+            case .largePings: connection.sendFrame(PeerControlFrame.largePings)
             case .close: timeOut(connection)
             }
         }

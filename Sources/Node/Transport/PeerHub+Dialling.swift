@@ -14,10 +14,10 @@ extension PeerHub {
         lastGeneration += 1
         let generation = lastGeneration
         link.dialling = generation
-        if let literal = PeerNames.literal(link.address.host) { return connect(link, [literal]) }
+        if let literal = PeerResolver.literal(link.address.host) { return connect(link, [literal]) }
         link.awaitsName = true
-        if let answer = names.answer(link.address.host) { return named(link, answer) }
-        guard link.worked ?? link.seen != nil else { return }
+        if let response = names.resolution(link.address.host) { return resolved(link, response) }
+        guard link.lastReached ?? link.seen != nil else { return }
         loop.assumeIsolated().scheduleTask(in: TimeAmount(settings.nameTimeout)) {
             guard link.dialling == generation, link.awaitsName else { return }
             self.connect(link, self.remembered(link))
@@ -25,17 +25,17 @@ extension PeerHub {
     }
 
     /// Connects the links that were waiting for this host name to be resolved.
-    func named(_ host: String) {
+    func resolved(_ host: String) {
         for link in links.values where link.awaitsName && link.address.host == host {
-            if let answer = names.answer(host) { named(link, answer) }
+            if let response = names.resolution(host) { resolved(link, response) }
         }
     }
 
     /// Connects to the addresses that a name resolved to, or to the last working ones if there are none. DNS may also
     /// be slow to reflect that a peer has moved, so every second attempt uses the address where the peer was last seen.
-    private func named(_ link: PeerLink, _ answer: PeerNames.Answer) {
+    private func resolved(_ link: PeerLink, _ response: PeerResolver.Resolution) {
         let remembered = remembered(link)
-        switch answer {
+        switch response {
         case .found(let addresses):
             link.nameFailure = nil
             connect(link, link.failures % 2 == 1 && !remembered.isEmpty ? remembered : addresses)
@@ -52,9 +52,9 @@ extension PeerHub {
     /// The addresses where the peer was last reached or seen. A peer connects from a random port, but listens on the
     /// port in the map.
     private func remembered(_ link: PeerLink) -> [SocketAddress] {
-        guard let worked = link.worked else { return link.seen.map { [$0] } ?? [] }
-        guard let seen = link.seen, seen.ipAddress != worked.ipAddress else { return [worked] }
-        return link.failures % 4 < 2 ? [seen] : [worked]
+        guard let lastReached = link.lastReached else { return link.seen.map { [$0] } ?? [] }
+        guard let seen = link.seen, seen.ipAddress != lastReached.ipAddress else { return [lastReached] }
+        return link.failures % 4 < 2 ? [seen] : [lastReached]
     }
 
     private func connect(_ link: PeerLink, _ addresses: [SocketAddress]) {
@@ -105,12 +105,12 @@ extension PeerHub {
             // queued instead of being dropped.
             link.outbox.open()
             let hello = PeerHello(
-                identity: identity, meant: address.node, generation: generation, level: level)
+                identity: identity, expectedPeer: address.node, generation: generation, level: level)
             // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
-            if level >= ClusterLevel.largePings { connection.say(PeerNotice.largePings) }
-            connection.say(hello.frame(.hello, allocator: channel.allocator))
+            if level >= ClusterLevel.largePings { connection.sendFrame(PeerControlFrame.largePings) }
+            connection.sendFrame(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
-            if isWanted { failed(link, words(for: error)) }
+            if isWanted { failed(link, failureDescription(for: error)) }
         }
     }
 

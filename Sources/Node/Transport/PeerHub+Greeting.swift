@@ -12,7 +12,7 @@ extension PeerHub {
         {
             // Before both sides have the same map, unknown peers are normal.
             let isUsual = !hasIdentity || links[hello.identity.node] == nil
-            reportTurnedAway(objection, level: isUsual ? .info : .warning)
+            reportRejection(objection, level: isUsual ? .info : .warning)
             sendMarkIfRolledBack(hello, on: connection)
             connection.close(saying: "node \(identity.name): \(objection)")
             return
@@ -25,10 +25,10 @@ extension PeerHub {
         link.incoming = connection
         link.seen = connection.channel.remoteAddress
         replaced?.close()
-        let answer = PeerHello(
-            identity: identity, meant: hello.identity.node, generation: PeerHello.process(of: lastGeneration),
+        let response = PeerHello(
+            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.process(of: lastGeneration),
             level: level)
-        connection.say(answer.frame(.welcome, allocator: connection.channel.allocator))
+        connection.sendFrame(response.frame(.welcome, allocator: connection.channel.allocator))
         report(link)
         // A restarted peer waits only briefly for this node's mark, so the link must not wait for the next redial.
         if replaced == nil { dial(link) }
@@ -44,11 +44,11 @@ extension PeerHub {
         var position = 0
         let frame = PeerCodec.frame(
             of: [.journal(.remembered(mark))], from: &position, allocator: connection.channel.allocator)
-        if let frame { connection.say(frame.buffer) }
+        if let frame { connection.sendFrame(frame.buffer) }
     }
 
     /// Handles the mark that precedes a peer's rejection of this node's boot counter.
-    func reminded(of mark: JournalMark, on connection: PeerConnection) {
+    func receivedMark(of mark: JournalMark, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], isCertified(connection, as: link)
         else { return connection.close() }
         onEvent(.received(from: node, [.journal(.remembered(mark))]))
@@ -76,7 +76,7 @@ extension PeerHub {
         closeOtherBoots(of: link)
         connection.outbox = link.outbox
         link.establishedAt = .now()
-        link.worked = connection.channel.remoteAddress
+        link.lastReached = connection.channel.remoteAddress
         link.failure = nil
         report(link)
         connection.drain()
@@ -95,7 +95,7 @@ extension PeerHub {
     private func reject(
         _ connection: PeerConnection, _ link: PeerLink, _ reason: String, level: Logger.Level = .warning
     ) {
-        reportTurnedAway(reason, level: level)
+        reportRejection(reason, level: level)
         link.wait = settings.redialMaximum
         link.failure = reason
         connection.close()
@@ -114,8 +114,8 @@ extension PeerHub {
         let who = "node \(other.node) (\(other.name))"
         guard hasIdentity else { return "\(who) connected before this node joined a cluster" }
         guard other.cluster == identity.cluster else { return "\(who) belongs to another cluster" }
-        guard hello.meant == identity.node else {
-            return "\(who) expected node \(hello.meant), but this is node \(identity.node)"
+        guard hello.expectedPeer == identity.node else {
+            return "\(who) expected node \(hello.expectedPeer), but this is node \(identity.node)"
         }
         guard let link = links[other.node] else { return "\(who) is not in this node's cluster map" }
         guard isCertified(connection, as: link) else {

@@ -33,11 +33,13 @@ extension PeerHub {
         var metadata = metadata(link)
         metadata["kv.error"] = "\(trouble.cause)"
         // The address has worked and the machine responds, so the process has exited. The controller reports that.
-        if link.worked != nil, trouble.cause == words(for: IOError(errnoCode: ECONNREFUSED, reason: "connect")) {
+        if link.lastReached != nil,
+            trouble.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
+        {
             return logger.notice("peer is down", metadata: metadata)
         }
         logger.warning(
-            trouble.kind == .unheard
+            trouble.kind == .noInbound
                 ? "no inbound connection from peer: allow it to connect to this node's peer address"
                 : "peer unreachable: if it is running, allow nodes to connect to each other's peer addresses",
             metadata: metadata)
@@ -47,32 +49,32 @@ extension PeerHub {
         ["kv.peer": "\(link.address.name)", "kv.address": "\(link.address.place)"]
     }
 
-    private func trouble(of link: PeerLink, isLasting: Bool) -> PeerTrouble {
+    private func trouble(of link: PeerLink, isLasting: Bool) -> PeerLinkFailure {
         if link.outgoing?.isEstablished == true {
-            return PeerTrouble(
-                peer: link.address, kind: .unheard, cause: "the peer has not connected to this node",
+            return PeerLinkFailure(
+                peer: link.address, kind: .noInbound, cause: "the peer has not connected to this node",
                 isLasting: isLasting)
         }
         if let cause = link.nameFailure {
-            return PeerTrouble(
-                peer: link.address, kind: .nameless, cause: "cannot resolve the peer's host name: \(cause)",
+            return PeerLinkFailure(
+                peer: link.address, kind: .unresolved, cause: "cannot resolve the peer's host name: \(cause)",
                 isLasting: isLasting)
         }
         if link.awaitsName, link.failure == nil {
-            return PeerTrouble(
-                peer: link.address, kind: .nameless, cause: "the peer's host name is still being resolved",
+            return PeerLinkFailure(
+                peer: link.address, kind: .unresolved, cause: "the peer's host name is still being resolved",
                 isLasting: isLasting)
         }
-        return PeerTrouble(
+        return PeerLinkFailure(
             peer: link.address, kind: .unreachable, cause: link.failure ?? "no response yet",
             isLasting: isLasting)
     }
 
     /// A human-readable reason why a dial failed. SwiftNIO's own descriptions are meant for developers.
-    func words(for error: any Error) -> String {
+    func failureDescription(for error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:
-            error.connectionErrors.last.map { words(for: $0.error) } ?? "the peer has no address"
+            error.connectionErrors.last.map { failureDescription(for: $0.error) } ?? "the peer has no address"
         case let error as IOError:
             String(cString: strerror(error.errnoCode)).lowercased()
         case ChannelError.connectTimeout:

@@ -17,7 +17,7 @@ final class PeerHub: @unchecked Sendable {
     let settings: PeerNetworkSettings
     let certificates: ClusterCertificates?
     let directory: PeerDirectory
-    let names: PeerNames
+    let names: PeerResolver
     let logger: Logger
     let onEvent: @Sendable (PeerEvent) -> Void
 
@@ -44,7 +44,7 @@ final class PeerHub: @unchecked Sendable {
 
     init(
         identity: NodeIdentity, loop: any EventLoop, settings: PeerNetworkSettings, certificates: ClusterCertificates?,
-        directory: PeerDirectory, names: PeerNames, logger: Logger, onEvent: @escaping @Sendable (PeerEvent) -> Void
+        directory: PeerDirectory, names: PeerResolver, logger: Logger, onEvent: @escaping @Sendable (PeerEvent) -> Void
     ) {
         self.identity = identity
         self.loop = loop
@@ -54,7 +54,7 @@ final class PeerHub: @unchecked Sendable {
         self.names = names
         self.logger = logger
         self.onEvent = onEvent
-        names.onAnswer = { [weak self] host in self?.named(host) }
+        names.onResponse = { [weak self] host in self?.resolved(host) }
     }
 
     /// A node without a node ID or a cluster has no peers.
@@ -157,37 +157,37 @@ final class PeerHub: @unchecked Sendable {
     }
 
     /// Reports to the node and the log why a connection was rejected, unless the same reason was reported recently.
-    func reportTurnedAway(_ reason: String, level: Logger.Level = .warning) {
-        directory.count { $0.turnedAway += 1 }
+    func reportRejection(_ reason: String, level: Logger.Level = .warning) {
+        directory.count { $0.rejected += 1 }
         let now = NIODeadline.now()
         reasons.removeAll { $0.until <= now }
         guard !reasons.contains(where: { $0.text == reason }) else { return }
         if reasons.count >= 32 { reasons.removeFirst() }
         reasons.append((reason, now + TimeAmount(settings.repeatReason)))
         logger.log(level: level, "peer rejected", metadata: ["kv.reason": "\(reason)"])
-        onEvent(.turnedAway(reason))
+        onEvent(.rejected(reason))
     }
 
-    func counted(frame bytes: Int, messages: Int, damaged: Int) {
+    func counted(frame bytes: Int, messages: Int, corrupt: Int) {
         directory.count { counters in
             counters.framesIn += 1
             counters.bytesIn += UInt64(bytes)
             counters.messagesIn += UInt64(messages)
-            counters.damaged += UInt64(damaged)
+            counters.corrupt += UInt64(corrupt)
         }
     }
 
     /// Counts the messages of a received frame.
-    func counted(messages: Int, damaged: Int) {
+    func counted(messages: Int, corrupt: Int) {
         directory.count { counters in
             counters.messagesIn += UInt64(messages)
-            counters.damaged += UInt64(damaged)
+            counters.corrupt += UInt64(corrupt)
         }
     }
 
     /// Runs long work on another thread, and continues on the event loop with its result.
     func inBackground<Value: Sendable>(
-        _ work: @escaping @Sendable () -> Value, then goOn: @escaping (Value) -> Void
+        _ work: @escaping @Sendable () -> Value, then completion: @escaping (Value) -> Void
     ) {
         lastTask += 1
         let number = lastTask
@@ -196,7 +196,7 @@ final class PeerHub: @unchecked Sendable {
         done.assumeIsolated().whenComplete { result in
             self.tasks[number] = nil
             // This fails only when the whole process is exiting.
-            if case .success(let value) = result { goOn(value) }
+            if case .success(let value) = result { completion(value) }
         }
     }
 
@@ -216,7 +216,7 @@ final class PeerHub: @unchecked Sendable {
         // A peer with an incompatible version is sent the reason, because only an operator can fix that.
         if case .protocolVersion = error {
             let reason = "node \(identity.name) expected a different protocol: \(error)"
-            reportTurnedAway(reason)
+            reportRejection(reason)
             connection.close(saying: connection.role == .accepted ? reason : nil)
         } else {
             connection.close()
@@ -225,7 +225,7 @@ final class PeerHub: @unchecked Sendable {
 
     func failed(_ connection: PeerConnection, _ error: any Error) {
         if case .dialled(let node) = connection.role, !connection.isEstablished, let link = links[node] {
-            link.failure = words(for: error)
+            link.failure = failureDescription(for: error)
         }
         logger.debug(
             "peer connection failed", metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])

@@ -21,9 +21,9 @@ final class PeerLink {
     var establishedAt: NIODeadline?
     /// Whether the current dial is waiting for the peer's host name to be resolved.
     var awaitsName = false
-    /// `worked` is the address at which the peer last accepted this node, and `seen` the address from which it last
-    /// connected. They are fallbacks for a host name that cannot be resolved.
-    var worked: SocketAddress?
+    /// `lastReached` is the address at which the peer last accepted this node, and `seen` the address from which it
+    /// last connected. They are fallbacks for a host name that cannot be resolved.
+    var lastReached: SocketAddress?
     var seen: SocketAddress?
     /// The number of dials since the last successful one.
     var failures = 0
@@ -58,7 +58,7 @@ final class PeerLink {
 
     /// Forgets the addresses of a peer that has moved.
     func forgetAddresses() {
-        (worked, seen) = (nil, nil)
+        (lastReached, seen) = (nil, nil)
         if awaitsName { (awaitsName, dialling) = (false, nil) }
     }
 

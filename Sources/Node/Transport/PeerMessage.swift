@@ -94,7 +94,7 @@ public enum PeerReply: Hashable, Sendable {
     case list([KeyRecord], reach: Key?, unable: [PartitionID])
     /// Empty if the node does not have the checkpoint.
     case cursor([UInt8])
-    case replica(ReplicaAnswer)
+    case replica(ReplicaReply)
     case backup(BackupReply)
     case application([UInt8])
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. `lost`
@@ -103,10 +103,10 @@ public enum PeerReply: Hashable, Sendable {
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unable: [PartitionID])
 }
 
-public enum ReplicaAnswer: Hashable, Sendable {
+public enum ReplicaReply: Hashable, Sendable {
     case holds(Record, isLeader: Bool)
     case missing(isLeader: Bool)
-    case damaged(isLeader: Bool)
+    case corruptRecord(isLeader: Bool)
 }
 
 /// Events on the links, in order for each peer. Delivered on a transport thread, which must not be blocked.
@@ -117,7 +117,7 @@ public enum PeerEvent: Sendable {
     case disconnected(NodeID)
     case received(from: NodeID, [PeerMessage])
     /// A peer was rejected. The reason is for the log and the node's status.
-    case turnedAway(String)
+    case rejected(String)
 }
 
 /// The links to other nodes, as seen by the node's core. A simulator replaces the sockets.

@@ -29,20 +29,20 @@ public final class PeerNetwork: PeerLinks, Sendable {
     ) {
         self.init(
             identity: identity, listen: listen, loop: group.next(), settings: settings, certificates: certificates,
-            lookUp: PeerNames.system, logger: logger, onEvent: onEvent)
+            lookUp: PeerResolver.system, logger: logger, onEvent: onEvent)
     }
 
     /// - Parameter lookUp: resolves the host names of peers.
     init(
         identity: NodeIdentity, listen: (host: String, port: Int), loop: any EventLoop,
-        settings: PeerNetworkSettings, certificates: ClusterCertificates?, lookUp: @escaping PeerNames.LookUp,
+        settings: PeerNetworkSettings, certificates: ClusterCertificates?, lookUp: @escaping PeerResolver.LookUp,
         logger: Logger, onEvent: @escaping @Sendable (PeerEvent) -> Void
     ) {
         host = listen.host
         port = listen.port
         hub = PeerHub(
             identity: identity, loop: loop, settings: settings, certificates: certificates, directory: directory,
-            names: PeerNames(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
+            names: PeerResolver(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
     }
 
     /// Listens and begins to dial. Set the peers first, because unknown peers are rejected and have to retry later.
@@ -106,7 +106,7 @@ public final class PeerNetwork: PeerLinks, Sendable {
     public var connected: [NodeID] { directory.connected }
 
     /// The peers without a link and the reasons, sorted by node ID. Empty until `start`.
-    public var troubles: [PeerTrouble] { directory.troubles }
+    public var troubles: [PeerLinkFailure] { directory.troubles }
 
     /// Records which live peers cannot reach this node's peer address, although they can resolve its name. Only the
     /// controller has this information.

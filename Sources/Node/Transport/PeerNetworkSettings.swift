@@ -21,7 +21,7 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     public var maximumLargeQueueBytes = 256 << 20
     /// The maximum number of incoming connections that have not identified themselves. Further ones are closed
     /// immediately.
-    public var maximumStrangers = 64
+    public var maximumUnidentified = 64
     /// The minimum interval between reports of the same reason for rejecting a connection.
     public var repeatReason: Duration = .seconds(10)
 

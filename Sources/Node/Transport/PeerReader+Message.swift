@@ -80,7 +80,7 @@ extension PeerReader {
         case .register: return try register().map { .register($0) }
         case .promisedRegister:
             let digest = try digest()
-            guard try flag() else { return .promised(digest, .damaged) }
+            guard try flag() else { return .promised(digest, .corrupt) }
             return try register().map { .promised(digest, .found($0)) }
         default: return try rareMessage(tag)
         }

@@ -53,9 +53,9 @@ extension PeerReader {
         case .replyBackup: return .reply(id: id, .backup(try backupReply()))
         case .replyApplication: return .reply(id: id, .application(try bytes(try count(of: 1))))
         case .replyCursor: return .reply(id: id, .cursor(try bytes(try count(of: 1))))
-        case .replyReplica: return .reply(id: id, .replica(try replicaAnswer()))
-        case .replyChanges: return .reply(id: id, try changes(areTogether: false))
-        case .replyChangesTogether: return .reply(id: id, try changes(areTogether: true))
+        case .replyReplica: return .reply(id: id, .replica(try replicaResponse()))
+        case .replyChanges: return .reply(id: id, try changes(hasTransactions: false))
+        case .replyChangesTogether: return .reply(id: id, try changes(hasTransactions: true))
         default: throw .unknownTag(.message, tag.rawValue)
         }
     }
@@ -67,8 +67,8 @@ extension PeerReader {
         return .list(try records(), reach: reach, unable: unable)
     }
 
-    /// - Parameter areTogether: whether each change is followed by its transaction.
-    private mutating func changes(areTogether: Bool) throws(PeerCodecError) -> PeerReply {
+    /// - Parameter hasTransactions: whether each change is followed by its transaction.
+    private mutating func changes(hasTransactions: Bool) throws(PeerCodecError) -> PeerReply {
         let reached = try watchedPartitions()
         let lost = try partitions()
         let unable = try partitions()
@@ -78,7 +78,7 @@ extension PeerReader {
         for _ in 0..<count {
             changes.append(
                 ChosenChange(
-                    key: try key(), record: try record(), transaction: areTogether ? try optionalVersion() : nil))
+                    key: try key(), record: try record(), transaction: hasTransactions ? try optionalVersion() : nil))
         }
         return .changes(changes, reached: reached, lost: lost, unable: unable)
     }
@@ -102,14 +102,14 @@ extension PeerReader {
         return entries
     }
 
-    private mutating func replicaAnswer() throws(PeerCodecError) -> ReplicaAnswer {
+    private mutating func replicaResponse() throws(PeerCodecError) -> ReplicaReply {
         let raw = try number(UInt8.self)
         guard let tag = PeerReplicaTag(rawValue: raw) else { throw .unknownTag(.replica, raw) }
         let isLeader = try flag()
         switch tag {
         case .holds: return .holds(try record(), isLeader: isLeader)
         case .missing: return .missing(isLeader: isLeader)
-        case .damaged: return .damaged(isLeader: isLeader)
+        case .corrupt: return .corruptRecord(isLeader: isLeader)
         }
     }
 

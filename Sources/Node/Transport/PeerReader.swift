@@ -12,7 +12,7 @@ struct PeerReader {
     private var lastVersion = Version.zero
     /// The number of bytes that keys may still share with earlier ones. It bounds the memory for a frame, because a few
     /// bytes can encode a long key. Senders count whole keys when they fill a frame.
-    private var sharedRoom = PeerCodec.maximumFrameLength
+    private var sharedSpace = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
         cursor = bytes.baseAddress
@@ -83,8 +83,8 @@ struct PeerReader {
         guard shared <= lastKey.bytes.count else { throw .malformed(.message) }
         guard length <= Key.maximumLength - shared else { throw .key(.tooLong(length)) }
         let rest = try take(length)
-        sharedRoom -= shared
-        guard sharedRoom >= 0 else { throw .malformed(.message) }
+        sharedSpace -= shared
+        guard sharedSpace >= 0 else { throw .malformed(.message) }
         if shared == 0 {
             guard length > 0 else { return nil }
             lastKey = try PeerReader.key(rest)
@@ -107,7 +107,7 @@ struct PeerReader {
     @inline(__always)
     private static func key(_ bytes: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
         // ASCII without NUL is always a valid key, so it needs no decoding.
-        if bytes.isPlain { return Key(unchecked: [UInt8](bytes)) }
+        if bytes.isASCIIWithoutNUL { return Key(unchecked: [UInt8](bytes)) }
         do throws(KeyError) {
             return try Key(validating: [UInt8](bytes))
         } catch {
@@ -226,7 +226,7 @@ extension UnsafeRawBufferPointer {
 
     /// Whether the buffer is not empty, and every byte is from 1 to 127.
     @inline(__always)
-    var isPlain: Bool {
+    var isASCIIWithoutNUL: Bool {
         var offset = 0
         var rest: UInt64 = 0
         while count - offset >= 8 {

@@ -95,13 +95,13 @@ extension PeerSink {
             put(id)
             put(count: cursor.count)
             put(cursor)
-        case .replica(let answer):
+        case .replica(let response):
             put(PeerTag.replyReplica.rawValue)
             put(id)
-            put(answer)
+            put(response)
         case .changes(let entries, let reached, let lost, let unable):
-            let areTogether = entries.contains { $0.transaction != nil }
-            put((areTogether ? PeerTag.replyChangesTogether : .replyChanges).rawValue)
+            let hasTransactions = entries.contains { $0.transaction != nil }
+            put((hasTransactions ? PeerTag.replyChangesTogether : .replyChanges).rawValue)
             put(id)
             put(reached)
             put(lost)
@@ -110,7 +110,7 @@ extension PeerSink {
             for entry in entries {
                 put(entry.key)
                 put(entry.record)
-                if areTogether { put(entry.transaction) }
+                if hasTransactions { put(entry.transaction) }
             }
         }
     }
@@ -128,8 +128,8 @@ extension PeerSink {
         }
     }
 
-    private mutating func put(_ answer: ReplicaAnswer) {
-        switch answer {
+    private mutating func put(_ response: ReplicaReply) {
+        switch response {
         case .holds(let record, let isLeader):
             put(PeerReplicaTag.holds.rawValue)
             put(isLeader)
@@ -137,8 +137,8 @@ extension PeerSink {
         case .missing(let isLeader):
             put(PeerReplicaTag.missing.rawValue)
             put(isLeader)
-        case .damaged(let isLeader):
-            put(PeerReplicaTag.damaged.rawValue)
+        case .corruptRecord(let isLeader):
+            put(PeerReplicaTag.corrupt.rawValue)
             put(isLeader)
         }
     }

@@ -76,8 +76,8 @@ struct PeerWriter: PeerSink {
 
     @inline(__always)
     mutating func put<Number: FixedWidthInteger>(_ number: Number) {
-        let room = take(MemoryLayout<Number>.size)
-        room.storeBytes(of: number.littleEndian, as: Number.self)
+        let buffer = take(MemoryLayout<Number>.size)
+        buffer.storeBytes(of: number.littleEndian, as: Number.self)
     }
 
     @inline(__always)

@@ -145,5 +145,5 @@ enum PeerRefusalTag: UInt8 {
 enum PeerReplicaTag: UInt8 {
     case holds = 1
     case missing = 2
-    case damaged = 3
+    case corrupt = 3
 }

@@ -19,13 +19,13 @@ enum ConfigCommand {
                 if asksLeader { return call(SettingCommands.get, found) }
                 found += [Array(EventClasses.settingName.utf8), []]
             }
-            return .answered(Reply.map(found.map(Reply.bulk)).encoded(as: session.version))
+            return .responded(Reply.map(found.map(Reply.bulk)).encoded(as: session.version))
         case ("set", 4...):
             guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
             if let classes = try set(arguments[2...], listener), asksLeader {
                 return call(SettingCommands.set, [classes])
             }
-            return .answered(Reply.ok.encoded(as: session.version))
+            return .responded(Reply.ok.encoded(as: session.version))
         default: throw CommandError.unknownSubcommand(arguments)
         }
     }

@@ -153,14 +153,14 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         // No client would receive the element.
         if hasInputEnded, pipeline.isBlocked { return close() }
         if pipeline.takeNewRejection() { awaitPipelineEnd() }
-        var hadOutputRoom: Bool
+        var hadOutputSpace: Bool
         repeat {
-            hadOutputRoom = hasOutputRoom
+            hadOutputSpace = hasOutputSpace
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hadOutputRoom, isInputDrained: isBetweenCommands && pipelineEnd == nil)
+            pipeline.advance(maySubmit: hadOutputSpace, isInputDrained: isBetweenCommands && pipelineEnd == nil)
             let isHolding = !isEnding && !hasInputEnded && pipelineEnd?.holds(replyBytes: pipeline.outputBytes) == true
             write(isHolding ? OutputQueue() : pipeline.takeOutput())
-        } while context != nil && (mayParse(pipeline) || !hadOutputRoom && hasOutputRoom)
+        } while context != nil && (mayParse(pipeline) || !hadOutputSpace && hasOutputSpace)
         guard let context else { return }
         let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
         if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
@@ -196,10 +196,10 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     private var isBetweenCommands: Bool { parser.isBetweenCommands && heldCommand == nil }
     private var mayRead: Bool { isStarved || parser.unparsedBytes < ListenerLimits.readAheadBytes }
-    private var hasOutputRoom: Bool { unsentBytes < ListenerLimits.outputBytes }
+    private var hasOutputSpace: Bool { unsentBytes < ListenerLimits.outputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !isStarved && !isEnding && hasOutputRoom && pipeline.hasRoom && heldCommand == nil
+        !isStarved && !isEnding && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {

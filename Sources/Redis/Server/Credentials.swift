@@ -25,7 +25,7 @@ struct Credentials {
 
     var isRevoked: Bool {
         guard let access, let authorization, let grant else { return false }
-        return !access.isStillRight(authorization: authorization, grant)
+        return !access.isStillValid(authorization: authorization, grant)
     }
 
     /// - Parameter arguments: the token, optionally after a user name, which is ignored: a token contains its name.

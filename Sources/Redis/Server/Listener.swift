@@ -166,18 +166,18 @@ final class Listener: ClientHost {
     func note(_ completion: Completion, requests: [Request], from session: Session, startedAt: UInt64) {
         // The time that a command spends blocked is not latency.
         let duration: UInt64 = requests[0].isBlocking ? 0 : microseconds - startedAt
-        var answered: ArraySlice<Request> = requests[...]
+        var responded: ArraySlice<Request> = requests[...]
         defer {
             if slowLog.isSlow(microseconds: duration) {
-                slowLog.add(answered, microseconds: duration, wall: wall, from: session)
+                slowLog.add(responded, microseconds: duration, wall: wall, from: session)
             }
         }
         switch completion {
         case .responses(let responses):
-            answered = requests.prefix(responses.count)
-            statistics.note(answered, microseconds: duration)
+            responded = requests.prefix(responses.count)
+            statistics.note(responded, microseconds: duration)
             let step = Traffic.step(of: duration / 1_000)
-            let writes = answered.count(where: \.mayWrite)
+            let writes = responded.count(where: \.mayWrite)
             traffic.writes[step] += UInt64(writes)
             traffic.reads[step] += UInt64(responses.count - writes)
         case .failed(.uncertain):

@@ -59,7 +59,7 @@ final class Pipeline {
         isSubmissionRead && !actions.contains { if case .request(let request) = $0 { request.mayWrite } else { false } }
     }
 
-    var hasRoom: Bool {
+    var hasSpace: Bool {
         barrier == 0 && actions.count < ListenerLimits.pipelinedCommands && actionBytes < ListenerLimits.readAheadBytes
     }
 
@@ -157,7 +157,7 @@ final class Pipeline {
             case .reply: continue
             case .deferred, .announcement: break collecting
             case .request(let request):
-                let isAlone = request.travelsAlone
+                let isAlone = request.mustBeSubmittedAlone
                 if requests.isEmpty || !isAlone { requests.append(request) }
                 if isAlone { break collecting }
             }
@@ -273,7 +273,7 @@ extension Request {
         case .watch: true
         case .transaction(let steps, _):
             steps.contains { if case .call(let call) = $0 { call.command.name == "select" } else { false } }
-        case .call, .subscribe, .answered: false
+        case .call, .subscribe, .responded: false
         }
     }
 }

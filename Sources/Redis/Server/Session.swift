@@ -158,13 +158,13 @@ final class Session {
                 do {
                     if call.command.name == "config" { return try ConfigCommand.step(call.arguments, self, listener) }
                     guard call.command.name.hasSuffix("unsubscribe") else {
-                        return .answered(try answer(call).encoded(as: version))
+                        return .responded(try respond(call).encoded(as: version))
                     }
                     let removal: Announcement = try topics.change(
                         call.arguments, version: version, readOnlyToken: readOnlyToken)
                     defer { removal.detach(with: listener.client) }
-                    return .answered(removal.confirmations)
-                } catch { return .answered(Self.reply(for: error).encoded(as: version)) }
+                    return .responded(removal.confirmations)
+                } catch { return .responded(Self.reply(for: error).encoded(as: version)) }
             }
             return body.map(request) ?? reply(.nullArray)
         case "discard":
@@ -199,7 +199,7 @@ final class Session {
         case "info": return InfoCommand(arguments, self, listener).action(version: version)
         case "config":
             switch try ConfigCommand.step(arguments, self, listener) {
-            case .answered(let reply): return .reply(reply)
+            case .responded(let reply): return .reply(reply)
             case .call(let call): return request(.call(call))
             }
         case "echo": return reply(.bulk(arguments[1]))
@@ -207,13 +207,13 @@ final class Session {
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
             return .announcement(try topics.change(arguments, version: version, readOnlyToken: readOnlyToken))
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
-        default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))
+        default: return call.command.handler == nil ? reply(try respond(call)) : request(.call(call))
         }
         return reply(.ok)
     }
 
     /// The commands without a handler that are also allowed in a transaction.
-    private func answer(_ call: Request.Call) throws -> Reply {
+    private func respond(_ call: Request.Call) throws -> Reply {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)
         case "command": try CommandInfo.run(call.arguments)

@@ -62,8 +62,8 @@ struct TransactionState {
     }
 
     /// The request for EXEC; `nil` if its watches cannot hold.
-    /// - Parameter answer: the step for a command that the listener handles.
-    func body(answer: (Request.Call) -> Request.Step) throws -> Request.Body? {
+    /// - Parameter respond: the step for a command that the listener handles.
+    func body(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
         guard !hasFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
@@ -71,9 +71,9 @@ struct TransactionState {
         var bytes = callBytes
         let steps = try calls.map { call -> Request.Step in
             guard call.command.handler == nil else { return .call(call) }
-            let step: Request.Step = answer(call)
+            let step: Request.Step = respond(call)
             switch step {
-            case .answered(let reply): bytes += reply.count
+            case .responded(let reply): bytes += reply.count
             case .call(let call): bytes += call.bytes
             }
             guard bytes <= ListenerLimits.queuedBytes else {

@@ -84,7 +84,7 @@ package final class AuditedRequest {
 
     /// Determines the client's address. With security enabled, only a cluster member may name a client other than
     /// itself.
-    func identify(_ request: RequestContext, over channel: any Channel, _ common: ServerCommons) async throws {
+    func identify(_ request: RequestContext, over channel: any Channel, _ common: SharedServerState) async throws {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         guard let named = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
@@ -98,7 +98,7 @@ package final class AuditedRequest {
 
     /// Runs the endpoint, and records the action unless it was rejected.
     func perform(
-        _ request: RequestContext, _ route: Route, _ common: ServerCommons, _ logger: Logger
+        _ request: RequestContext, _ route: Route, _ common: SharedServerState, _ logger: Logger
     ) async throws -> Response {
         func record(_ outcome: AuditRecord.Outcome) async {
             let token = common.security.access == nil ? nil : request.grant.name

@@ -15,19 +15,19 @@ struct ConnectionChannel: ServerChildChannel {
     }
 
     let base: HTTP1Channel
-    let common: ServerCommons
+    let common: SharedServerState
     let fast: [FastRoute]
 
     /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. It is low enough
     /// to distinguish a slow client, which is still reading its response, from a dead one.
-    private static let unsentInSystem = 128 << 10
+    private static let unsentLowWatermark = 128 << 10
 
     /// Serving starts here rather than in `handle`. A stopping server drops connections that it has accepted but not
     /// yet handled, and dropping a connection that no task serves would crash the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.closeOnExec()
-        common.windingDown.socketOpened()
-        channel.closeFuture.whenComplete { [common] _ in common.windingDown.socketClosed() }
+        common.shutdownState.socketOpened()
+        channel.closeFuture.whenComplete { [common] _ in common.shutdownState.socketClosed() }
         if let certificates = common.security.certificates {
             certificates.track(channel, isPeer: false)
             do {
@@ -65,14 +65,14 @@ struct ConnectionChannel: ServerChildChannel {
 
     private func addHandlers(to channel: any Channel, _ streams: AbandonedStreamHandler) throws {
         try channel.syncOptions?.setOption(
-            .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentInSystem)
+            .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentLowWatermark)
         let pipeline = channel.pipeline.syncOperations
         let codec = try HTTPCodec(of: channel)
         let connection = ConnectionGuard(common, encoder: codec.encoder)
         try pipeline.addHandler(connection, position: .after(codec.parser.handler))
         try pipeline.addHandler(streams, position: .after(connection))
         if fast.isEmpty {
-            try pipeline.addHandler(ArrivalNote(connection), position: .before(codec.parser.handler))
+            try pipeline.addHandler(InboundBytesNotifier(connection), position: .before(codec.parser.handler))
         } else {
             try pipeline.addHandler(
                 FastPathHandler(fast, connection: connection, common: common), position: .before(codec.parser.handler))

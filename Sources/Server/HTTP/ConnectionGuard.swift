@@ -17,23 +17,23 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     /// A body with a longer declared length gets no `100 Continue`, so it is rejected before it is sent.
-    private static let longestBodyWorthAsking = 256 << 20
+    private static let maximumContinueLength = 256 << 20
     /// How long a closing connection waits for a client that reads nothing. Process shutdown waits for this.
     private static let endingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
-    private static let lastCall = Duration.milliseconds(300)
+    private static let shutdownGracePeriod = Duration.milliseconds(300)
     /// How long a dismissed connection discards input, unless the client closes it first.
     private static let linger = TimeAmount.milliseconds(500)
     /// How long a connection may stay unauthenticated when the server is near its connection limit.
     private static let tokenTimeout = TimeAmount.seconds(1)
 
-    private let common: ServerCommons
+    private let common: SharedServerState
     private var documents: DocumentEncoder
     private var context: ChannelHandlerContext?
     /// The encoder's context. Complete responses are written as bytes and bypass the encoder.
     private var encoder: ChannelHandlerContext?
     /// The number of requests that have begun to arrive and whose responses are not completely written.
-    private var answersOwed = 0
+    private var responsesOwed = 0
     private var isReceiving = false
     /// The problem to send after the responses to earlier requests. Once it is set, nothing more is read.
     private var refusal: Problem?
@@ -43,7 +43,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether bytes have arrived since the last response, which means that a request has begun.
     private var hasBegun = true
     /// The client uses HTTP/1.0, which has no chunked encoding: closing the connection ends the body.
-    private var isOldClient = false
+    private var isHTTP10Client = false
     /// The connection closes with its next response, or soon if no request follows, such as during server shutdown.
     private var isLast = false
     /// The head of the current response was written without `Connection: close`, so another request may follow.
@@ -58,7 +58,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Set while the latest request came from a read-only token.
     private var readerPlace: ConnectionLimit.Place?
 
-    init(_ common: ServerCommons, encoder: ChannelHandlerContext) {
+    init(_ common: SharedServerState, encoder: ChannelHandlerContext) {
         self.common = common
         self.encoder = encoder
         documents = DocumentEncoder(dates: common.dates)
@@ -98,7 +98,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var idleLimit: TimeAmount {
         let limit = common.limits.idleTimeout
         if isEnding { return TimeAmount(min(limit, ConnectionGuard.endingTimeout)) }
-        let isAtRest = answersOwed == 0 && !isReceiving && !hasBegun && unsent == 0
+        let isAtRest = responsesOwed == 0 && !isReceiving && !hasBegun && unsent == 0
         return TimeAmount(isAtRest ? max(limit, common.limits.keepAlive) : limit)
     }
 
@@ -116,12 +116,12 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if unsent != before { lastActivity = .now() }
         let limit = idleLimit
         let idle = NIODeadline.now() - lastActivity
-        if unsent == 0, !isEnding, answersOwed > (isReceiving ? 1 : 0) {
+        if unsent == 0, !isEnding, responsesOwed > (isReceiving ? 1 : 0) {
             checkIdle(after: limit)
-        } else if idle >= limit, unsent == 0, answersOwed == 0, !isReceiving, !isEnding {
+        } else if idle >= limit, unsent == 0, responsesOwed == 0, !isReceiving, !isEnding {
             dismiss(.idleTimeout, context)
         } else if idle >= limit {
-            tellOfCutOff(context)
+            reportTruncatedBody(context)
             context.close(promise: nil)
         } else {
             // A request that begins during the wait has the shorter limit.
@@ -141,10 +141,10 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         guard let context, !isEnding else { return }
         let limit = common.limits.maximumConnections
         let isSending = unsentBytes(context) > 0
-        guard common.windingDown.openSockets >= limit - limit / 8, isSending || answersOwed <= (isReceiving ? 1 : 0)
+        guard common.shutdownState.openSockets >= limit - limit / 8, isSending || responsesOwed <= (isReceiving ? 1 : 0)
         else { return scheduleTokenCheck() }
         guard isSending || isReceiving else { return dismiss(.idleTimeout, context) }
-        tellOfCutOff(context)
+        reportTruncatedBody(context)
         context.close(promise: nil)
     }
 
@@ -164,15 +164,15 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         var isHead = false
         switch unwrapInboundIn(data) {
         case .head(let head):
-            guard head.namesItsHost else { return refuse(.malformedRequest) }
-            answersOwed += 1
+            guard head.hasValidHostField else { return reject(.malformedRequest) }
+            responsesOwed += 1
             isReceiving = true
             isHead = true
-            isOldClient = head.version == .http1_0
-            isLast = isLast || isOldClient || !head.isKeepAlive || common.windingDown.isUnderWay
-            if answersOwed == 1, head.headers.first(name: "expect")?.lowercased() == "100-continue",
+            isHTTP10Client = head.version == .http1_0
+            isLast = isLast || isHTTP10Client || !head.isKeepAlive || common.shutdownState.isShuttingDown
+            if responsesOwed == 1, head.headers.first(name: "expect")?.lowercased() == "100-continue",
                 (head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0)
-                    <= ConnectionGuard.longestBodyWorthAsking
+                    <= ConnectionGuard.maximumContinueLength
             {
                 let head = HTTPResponseHead(version: .http1_1, status: .continue)
                 context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
@@ -185,13 +185,13 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Gives a busy client the chance to have one more request served before its connection is dismissed.
-    private func awaitLastCall(_ context: ChannelHandlerContext) {
-        let wait = TimeAmount(ConnectionGuard.lastCall) - (NIODeadline.now() - lastActivity)
+    private func awaitFinalRequest(_ context: ChannelHandlerContext) {
+        let wait = TimeAmount(ConnectionGuard.shutdownGracePeriod) - (NIODeadline.now() - lastActivity)
         guard wait > .zero else { return dismiss(.shuttingDown, context) }
         context.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in
             // A request that arrives during the wait is the last one, and its response closes the connection.
-            guard let self, let context = self.context, !isEnding, answersOwed == 0 else { return }
-            awaitLastCall(context)
+            guard let self, let context = self.context, !isEnding, responsesOwed == 0 else { return }
+            awaitFinalRequest(context)
         }
     }
 
@@ -212,25 +212,25 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Whether every request has had its response, and none was rejected.
-    var owesNothing: Bool { answersOwed == 0 && refusal == nil }
+    var hasNoPendingResponses: Bool { responsesOwed == 0 && refusal == nil }
 
     /// Records a complete request that bypasses the parser. Its response goes through `send`.
-    func requestCame(at time: NIODeadline) {
-        answersOwed += 1
+    func noteRequestArrived(at time: NIODeadline) {
+        responsesOwed += 1
         lastActivity = time
     }
 
     /// Records that bytes of a request arrived, on either path.
-    func bytesCame() { hasBegun = true }
+    func noteBytesArrived() { hasBegun = true }
 
     /// Records that part of a fast-path request arrived.
-    func somethingCame() {
+    func noteActivity() {
         lastActivity = .now()
     }
 
     /// Reports a truncated body to its reader, which would otherwise mistake the closed connection for the end of the
     /// body.
-    private func tellOfCutOff(_ context: ChannelHandlerContext) {
+    private func reportTruncatedBody(_ context: ChannelHandlerContext) {
         guard isReceiving else { return }
         isReceiving = false
         context.fireErrorCaught(RequestCutOff())
@@ -240,14 +240,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if event is ChannelShouldQuiesceEvent {
             isLast = true
             if hasPromisedKeepAlive { return }
-            return answersOwed > 0 ? context.fireUserInboundEventTriggered(event) : awaitLastCall(context)
+            return responsesOwed > 0 ? context.fireUserInboundEventTriggered(event) : awaitFinalRequest(context)
         }
-        if let event = event as? ChannelEvent, event == .inputClosed { tellOfCutOff(context) }
+        if let event = event as? ChannelEvent, event == .inputClosed { reportTruncatedBody(context) }
         context.fireUserInboundEventTriggered(event)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        tellOfCutOff(context)
+        reportTruncatedBody(context)
         context.fireChannelInactive()
     }
 
@@ -255,17 +255,17 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         guard !isEnding, refusal == nil else { return }
         guard let error = error as? HTTPParserError, error != .invalidEOFState, !isReceiving else {
             // Requests that arrived completely before the client closed its side still get their responses.
-            let isOwedMore = answersOwed > (isReceiving ? 1 : 0)
-            tellOfCutOff(context)
+            let isOwedMore = responsesOwed > (isReceiving ? 1 : 0)
+            reportTruncatedBody(context)
             if !isOwedMore || !(error is HTTPParserError) { close(context: context, mode: .all, promise: nil) }
             return
         }
-        refuse(error == .headerOverflow ? .headersTooLarge : .malformedRequest)
+        reject(error == .headerOverflow ? .headersTooLarge : .malformedRequest)
     }
 
-    private func refuse(_ problem: Problem) {
+    private func reject(_ problem: Problem) {
         refusal = problem
-        if answersOwed == 0 { sendRefusal() }
+        if responsesOwed == 0 { sendRefusal() }
     }
 
     private func sendRefusal() {
@@ -282,7 +282,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         switch unwrapOutboundIn(data) {
         case .head(var head) where isLast:
             head.headers.replaceOrAdd(name: "connection", value: "close")
-            if isOldClient { head.version = .http1_0 }
+            if isHTTP10Client { head.version = .http1_0 }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
         case .body(let body):
             context.write(data, promise: charging(body.readableBytes, until: promise, context))
@@ -291,10 +291,10 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             context.write(data, promise: promise)
         case .end:
             context.write(data, promise: promise)
-            answered()
+            responded()
             if isLast, hasPromisedKeepAlive {
-                if answersOwed == 0 {
-                    awaitLastCall(context)
+                if responsesOwed == 0 {
+                    awaitFinalRequest(context)
                 } else {
                     context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
                 }
@@ -309,11 +309,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         let bytes: ByteBuffer = documents.encode(document, requestID: requestID, isHead: isHead, ends: ends)
         encoder.writeAndFlush(NIOAny(bytes), promise: charging(bytes.readableBytes, until: nil, context))
         lastActivity = .now()
-        answered()
+        responded()
         if ends { close(context: context, mode: .all, promise: nil) }
     }
 
-    var takesChunks: Bool { !isOldClient && !isEnding && context?.channel.isWritable == true }
+    var takesChunks: Bool { !isHTTP10Client && !isEnding && context?.channel.isWritable == true }
 
     /// Continues a chunked body whose head has been written.
     func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
@@ -324,7 +324,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         let head = common.bytes(of: document, requestID: requestID, isHead: true, ends: ends)
         encoder?.write(NIOAny(head), promise: nil)
         sendPiece(of: document, at: 0, isChunked: document.rest != nil) { [self] in
-            answered()
+            responded()
             if ends, let context { close(context: context, mode: .all, promise: nil) }
             completion()
         }
@@ -362,9 +362,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         return written
     }
 
-    private func answered() {
-        answersOwed = max(0, answersOwed - 1)
-        guard answersOwed == 0 else { return }
+    private func responded() {
+        responsesOwed = max(0, responsesOwed - 1)
+        guard responsesOwed == 0 else { return }
         hasBegun = false
         if refusal != nil { sendRefusal() }
     }
@@ -389,7 +389,7 @@ private struct RequestCutOff: Error {}
 
 extension HTTPRequestHead {
     /// Whether there is exactly one `Host` field, which only HTTP/1.0 may omit.
-    fileprivate var namesItsHost: Bool {
+    fileprivate var hasValidHostField: Bool {
         var count = 0
         for (name, _) in headers where name.isField("host") { count += 1 }
         return count == 1 || (count == 0 && version.major == 1 && version.minor == 0)

@@ -10,10 +10,10 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
     /// Every TLS handshake begins with this byte (RFC 8446, 5.1), and no HTTP request does.
     private static let handshake: UInt8 = 22
 
-    private let common: ServerCommons
+    private let common: SharedServerState
     private var isRefused = false
 
-    init(_ common: ServerCommons) { self.common = common }
+    init(_ common: SharedServerState) { self.common = common }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
@@ -24,9 +24,10 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
         }
         isRefused = true
         let id = common.requestIDs.make()
-        let answer = common.bytes(
+        let response = common.bytes(
             of: Problem.encryptionRequired.document(requestID: id), requestID: id, isHead: false, ends: true)
-        context.writeAndFlush(wrapOutboundOut(answer)).assumeIsolated().whenComplete { _ in context.close(promise: nil)
+        context.writeAndFlush(wrapOutboundOut(response)).assumeIsolated().whenComplete { _ in
+            context.close(promise: nil)
         }
     }
 }
@@ -39,7 +40,7 @@ extension Problem {
 }
 
 /// Reports incoming bytes to the `ConnectionGuard` on connections that have no fast path before the parser.
-final class ArrivalNote: ChannelInboundHandler, RemovableChannelHandler {
+final class InboundBytesNotifier: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
@@ -48,7 +49,7 @@ final class ArrivalNote: ChannelInboundHandler, RemovableChannelHandler {
     init(_ connection: ConnectionGuard) { self.connection = connection }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        connection.bytesCame()
+        connection.noteBytesArrived()
         context.fireChannelRead(data)
     }
 }

@@ -45,7 +45,7 @@ package final class EventStreams: Sendable {
         return EventStreams.response { writer in
             defer { withExtendedLifetime(place) {} }
             var granted: any ResponseBodyWriter = GrantedWriter(base: writer, isStillGranted: client.isStillGranted)
-            do { try await body(&granted) } catch is TokenTakenBack {}
+            do { try await body(&granted) } catch is TokenRevoked {}
         }
     }
 
@@ -64,7 +64,7 @@ package final class EventStreams: Sendable {
     }
 }
 
-private struct TokenTakenBack: Error {}
+private struct TokenRevoked: Error {}
 
 /// Ends a stream whose client's token is no longer valid. Streams send something at least once a second.
 private struct GrantedWriter: ResponseBodyWriter {
@@ -72,7 +72,7 @@ private struct GrantedWriter: ResponseBodyWriter {
     let isStillGranted: @Sendable () -> Bool
 
     mutating func write(_ buffer: ByteBuffer) async throws {
-        guard isStillGranted() else { throw TokenTakenBack() }
+        guard isStillGranted() else { throw TokenRevoked() }
         try await base.write(buffer)
     }
 

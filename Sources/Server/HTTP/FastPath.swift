@@ -10,7 +10,7 @@ package protocol FastPath: Sendable {
     func takes(_ head: RequestHead) -> Bool
 
     /// Responds to an accepted request. `completion` is called once, on any thread, possibly before this returns.
-    func answer(
+    func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (Document) -> Void)
 }

@@ -21,7 +21,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         /// The next bytes are the head of a request.
         case open
         case receiving(RequestHead)
-        case answering(isHead: Bool)
+        case responding(isHead: Bool)
         /// The general path has a request of which this many bytes are still to come.
         case passing(Int)
         case general
@@ -34,7 +34,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// The route of the request in progress.
     private var current: FastRoute?
     private let connection: ConnectionGuard
-    private let common: ServerCommons
+    private let common: SharedServerState
     private var state = State.open
     /// Unprocessed bytes: the beginning of a request, or requests that wait for an earlier response.
     private var received = ByteBuffer()
@@ -44,7 +44,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var isAdvancing = false
     private var hasPassedOn = false
     private var isReadHeld = false
-    private var endsWhenAnswered = false
+    private var endsWhenResponded = false
     /// The client has closed its side. The general path is notified once no responses are pending here.
     private var isInputEnded = false
     /// The last accepted `Host`: the next request usually has the same.
@@ -58,7 +58,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var completion: @Sendable (Document) -> Void = { _ in }
 
     /// - Parameter routes: the routes that have a fast path, the most frequently used first.
-    init(_ routes: [FastRoute], connection: ConnectionGuard, common: ServerCommons) {
+    init(_ routes: [FastRoute], connection: ConnectionGuard, common: SharedServerState) {
         self.routes = routes
         self.connection = connection
         self.common = common
@@ -88,7 +88,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !connection.isEnding else { return }
-        connection.bytesCame()
+        connection.noteBytesArrived()
         var bytes = unwrapInboundIn(data)
         if received.readableBytes == 0 {
             received = bytes
@@ -117,13 +117,13 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             guard received.readableBytes > 0, channel?.isWritable == true else { return false }
             return begin(context)
         case .receiving(let head):
-            connection.somethingCame()
+            connection.noteActivity()
             guard connection.lastActivity - started <= TimeAmount(common.limits.bodyTimeout) else {
-                refuseSlowBody(head)
+                rejectSlowBody(head)
                 return false
             }
             guard let body = received.readSlice(length: head.contentLength) else { return false }
-            answer(head, body, at: connection.lastActivity, context)
+            respond(head, body, at: connection.lastActivity, context)
             return true
         case .passing(let rest):
             guard received.readableBytes > 0,
@@ -138,7 +138,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             received = ByteBuffer()
             passOn(all, context)
             return true
-        case .answering: return false
+        case .responding: return false
         }
     }
 
@@ -154,7 +154,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             return true
         }
         guard var found = whole.take() else { return false }
-        guard found.isPlain, connection.owesNothing,
+        guard found.isPlain, connection.hasNoPendingResponses,
             found.head.clusterID.map({ common.cluster.recognizes($0) }) ?? true,
             let fast = routes.first(where: { $0.route.takes(found.head.path) }),
             found.head.contentLength <= fast.path.maximumBodyLength, fast.path.takes(found.head),
@@ -171,7 +171,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             state = .receiving(found.head)
             return true
         }
-        answer(found.head, body, at: started, context)
+        respond(found.head, body, at: started, context)
         return true
     }
 
@@ -195,11 +195,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         return true
     }
 
-    private func answer(_ head: RequestHead, _ body: ByteBuffer, at time: NIODeadline, _ context: ChannelHandlerContext)
-    {
-        state = .answering(isHead: head.method == .head)
-        connection.requestCame(at: time)
-        if head.ends { endsWhenAnswered = true }
+    private func respond(
+        _ head: RequestHead, _ body: ByteBuffer, at time: NIODeadline, _ context: ChannelHandlerContext
+    ) {
+        state = .responding(isHead: head.method == .head)
+        connection.noteRequestArrived(at: time)
+        if head.ends { endsWhenResponded = true }
         requestID = head.requestID ?? common.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
             bodyLease = MemoryLease(common.bodies, reader: head.grant.reader)
@@ -207,12 +208,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 return finish(Problem.bodiesFull.document(requestID: requestID))
             }
         }
-        current?.path.answer(head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
+        current?.path.respond(head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
     }
 
-    private func refuseSlowBody(_ head: RequestHead) {
-        state = .answering(isHead: head.method == .head)
-        endsWhenAnswered = true
+    private func rejectSlowBody(_ head: RequestHead) {
+        state = .responding(isHead: head.method == .head)
+        endsWhenResponded = true
         requestID = head.requestID ?? common.requestIDs.make()
         finish(Problem.bodyTooSlow.document(requestID: requestID))
     }
@@ -222,7 +223,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if exchange(&hasPassedOn, with: false) { return context.fireChannelReadComplete() }
         // The later handlers are idle, so they have no reason to delay the next read. Requesting it here keeps the
         // channel from passing its own read request through all of them.
-        if case .answering = state, received.readableBytes == 0 { context.read() }
+        if case .responding = state, received.readableBytes == 0 { context.read() }
     }
 
     func read(context: ChannelHandlerContext) {
@@ -233,13 +234,13 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func finish(_ document: Document) {
         bodyLease = nil
-        guard case .answering(let isHead) = state, channel?.isActive == true else { return }
+        guard case .responding(let isHead) = state, channel?.isActive == true else { return }
         // No other request begins while the response is being written. The channel may close during the write.
-        let (ends, status) = (endsWhenAnswered || common.windingDown.isUnderWay, document.status.code)
+        let (ends, status) = (endsWhenResponded || common.shutdownState.isShuttingDown, document.status.code)
         guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
             return connection.sendInPieces(document, requestID: requestID, ends: ends) { [self] in
                 // Server shutdown may have begun after the head was sent.
-                if endsWhenAnswered, !ends { context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+                if endsWhenResponded, !ends { context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
                 didSend(status: status)
             }
         }
@@ -248,7 +249,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func didSend(status: Int) {
-        if case .answering = state { state = .open }
+        if case .responding = state { state = .open }
         common.metrics.count(
             label: current?.label ?? 0, status: status,
             microseconds: UInt64((connection.lastActivity - started).nanoseconds / 1_000))
@@ -281,7 +282,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether a response is in progress here, or requests are waiting for the client to read earlier responses.
     private var isBusy: Bool {
         switch state {
-        case .answering: true
+        case .responding: true
         case .open: received.readableBytes > 0 && channel?.isWritable == false
         case .receiving, .passing, .general: false
         }
@@ -290,9 +291,9 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Closing
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is ChannelShouldQuiesceEvent { endsWhenAnswered = true }
+        if event is ChannelShouldQuiesceEvent { endsWhenResponded = true }
         switch (event, state) {
-        case (is ChannelShouldQuiesceEvent, .receiving), (is ChannelShouldQuiesceEvent, .answering):
+        case (is ChannelShouldQuiesceEvent, .receiving), (is ChannelShouldQuiesceEvent, .responding):
             break
         case (let event as ChannelEvent, _) where event == .inputClosed && isBusy:
             isInputEnded = true

@@ -14,7 +14,7 @@ package struct HTTPServer: Service {
     private let host: String
     private let port: Int
     private let routes: Routes
-    private let common: ServerCommons
+    private let common: SharedServerState
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
     private let onBound: @Sendable (Int) async -> Void
@@ -39,7 +39,7 @@ package struct HTTPServer: Service {
         self.routes = routes
         let responses = responses ?? MemoryBudget(limit: limits.maximumResponseBytes)
         let bodies = MemoryBudget(limit: limits.maximumRequestBytes)
-        common = ServerCommons(
+        common = SharedServerState(
             limits: limits, hosts: hosts,
             metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
             security: security, responses: responses, bodies: bodies, cluster: ClusterGuard(clusterID),
@@ -77,16 +77,16 @@ package struct HTTPServer: Service {
                 availableConnectionsDelegate: MaximumAvailableConnections(
                     common.limits.maximumConnections, logger: quiet)),
             eventLoopGroup: eventLoopGroup, logger: quiet,
-            responder: { request, writer, channel in try await answer(request, writer, channel) },
+            responder: { request, writer, channel in try await handle(request, writer, channel) },
             onServerRunning: { channel in
                 channel.eventLoop.execute { channel.closeOnExec() }
-                LastCalls.take(whenCloses: channel, common)
+                ListenBacklog.take(whenCloses: channel, common)
                 await onBound(channel.localAddress?.port ?? port)
             })
         onCreation(service as AnyObject)
         do {
             try await service.run()
-            await common.windingDown.awaitSockets()
+            await common.shutdownState.awaitSockets()
         } catch let error as IOError {
             throw HTTPServerError(host: host, port: port, errno: error.errnoCode)
         }
@@ -94,7 +94,7 @@ package struct HTTPServer: Service {
 
     /// Makes every response close its connection. Call it some time before graceful shutdown, while requests are still
     /// accepted.
-    package func windDown() { common.windingDown.begin() }
+    package func windDown() { common.shutdownState.begin() }
 
     private var channelConfiguration: HTTP1Channel.Configuration {
         let limits = common.limits
@@ -104,7 +104,7 @@ package struct HTTPServer: Service {
                 maxHeaderFieldCount: limits.maximumHeaderCount))
     }
 
-    private func answer(_ raw: Request, _ writer: consuming ResponseWriter, _ channel: any Channel) async throws {
+    private func handle(_ raw: Request, _ writer: consuming ResponseWriter, _ channel: any Channel) async throws {
         let started = NIODeadline.now()
         let given = raw.head.headerFields[.requestID]
         let id = given.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? common.requestIDs.make()
@@ -153,7 +153,7 @@ package struct HTTPServer: Service {
             }
             if let access = common.security.access, let field = request.headers[.authorization] {
                 request.isStillGranted = { [grant = request.grant] in
-                    access.isStillRight(authorization: field, grant)
+                    access.isStillValid(authorization: field, grant)
                 }
             }
             try await route.inputs(of: request.method)?.check(request)

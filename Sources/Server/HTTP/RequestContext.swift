@@ -40,7 +40,7 @@ package struct RequestContext {
     /// Whether the connection closes after the response.
     var endsConnection = false
 
-    init(_ request: Request, id: String, over channel: any Channel, common: ServerCommons) {
+    init(_ request: Request, id: String, over channel: any Channel, common: SharedServerState) {
         self.channel = channel
         method = request.head.method
         headers = request.head.headerFields
@@ -60,7 +60,7 @@ package struct RequestContext {
     }
 
     /// Records the sender, and charges the body and the response to the sender's shares of the memory budgets.
-    mutating func admit(_ grant: Grant, to route: Route, _ common: ServerCommons) {
+    mutating func admit(_ grant: Grant, to route: Route, _ common: SharedServerState) {
         self.grant = grant
         if let reader = grant.reader { lease = MemoryLease(common.responses, reader: reader) }
         guard body.hasMore else { return }

@@ -133,7 +133,7 @@ private struct HeadReader {
     /// Parses `Name: value`.
     private mutating func field(_ line: Range<Int>, _ head: inout RequestHead) throws(RequestHead.Unclear) {
         var colon = line.lowerBound
-        while colon < line.upperBound, bytes[colon].isOfFieldName { colon += 1 }
+        while colon < line.upperBound, bytes[colon].isFieldNameCharacter { colon += 1 }
         guard colon > line.lowerBound, colon < line.upperBound, bytes[colon] == UInt8(ascii: ":") else {
             throw RequestHead.Unclear()
         }
@@ -217,7 +217,7 @@ private struct HeadReader {
 extension UInt8 {
     fileprivate var isBlank: Bool { self == UInt8(ascii: " ") || self == UInt8(ascii: "\t") }
 
-    fileprivate var isOfFieldName: Bool {
+    fileprivate var isFieldNameCharacter: Bool {
         switch self {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
             UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):

@@ -32,7 +32,7 @@ package struct Route: Sendable {
     }
 
     /// The same route with a wrapper around its endpoint.
-    package func answering(
+    package func responding(
         _ around:
             @escaping @Sendable (RequestContext, @Sendable (RequestContext) async throws -> Response) async throws
             -> Response

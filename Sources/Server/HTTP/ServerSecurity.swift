@@ -17,13 +17,15 @@ public struct ServerSecurity: Sendable {
     }
 
     /// Loads the security settings of the cluster process `name`.
-    /// - Parameter folder: the directory that `kv security init` created; `nil` has the same effect as `none`.
+    /// - Parameter directory: the directory that `kv security init` created; `nil` has the same effect as `none`.
     /// - Throws: `SecurityError`
-    public init(folder: String?, name: String) throws(SecurityError) {
-        certificates = try folder.map { folder throws(SecurityError) in
-            try ClusterCertificates(folder: folder, name: name)
+    public init(directory: String?, name: String) throws(SecurityError) {
+        certificates = try directory.map { directory throws(SecurityError) in
+            try ClusterCertificates(directory: directory, name: name)
         }
-        access = try folder.map { folder throws(SecurityError) in try AccessControl(path: "\(folder)/tokens.json") }
+        access = try directory.map { directory throws(SecurityError) in
+            try AccessControl(path: "\(directory)/tokens.json")
+        }
     }
 
     /// No TLS and no access control, for loopback and for networks where every machine is trusted.
@@ -49,7 +51,7 @@ public struct ServerSecurity: Sendable {
     /// respond with an error.
     func admit(_ head: RequestHead, _ required: RequiredAccess) -> Grant? {
         guard let access else { return .everything }
-        guard let field = head.authorization, let grant = access.grantIfRight(authorization: field) else { return nil }
+        guard let field = head.authorization, let grant = access.grantIfValid(authorization: field) else { return nil }
         do throws(Problem) {
             try required.check(grant, head.method)
             return grant

@@ -52,7 +52,7 @@ public final class MemoryLease: Sendable {
     deinit { settle(at: 0) }
 
     /// Whether a large reservation would succeed now. If not, the caller must reject its request.
-    package func hasRoom() -> Bool { budget.countingRejection(budget.add(0, to: 0, for: reader, isForced: false)) }
+    package func hasSpace() -> Bool { budget.countingRejection(budget.add(0, to: 0, for: reader, isForced: false)) }
 
     /// Reserves additional bytes; `false` if the budget is exhausted.
     package func add(_ bytes: Int) -> Bool { budget.countingRejection(resize(isForced: false) { $0 + bytes }) }

@@ -17,13 +17,13 @@ struct BackendReplacement {
 
     let cluster: ClusterConfiguration
     let configuration: NodeConfiguration
-    let engines: [BackendFactory]
+    let factories: [BackendFactory]
     let security: ServerSecurity
     let logger: Logger
 
     var setup: BackendSetup {
         BackendSetup(
-            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+            configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
     }
 
     /// Does nothing unless the directory holds another backend's data, or its data is being moved aside. Otherwise it
@@ -35,7 +35,7 @@ struct BackendReplacement {
         let old = try setup.otherBackend()?.name
         // An earlier process may have moved only part of the data. Opening the directory would then move the rest,
         // regardless of the configured type.
-        let isInterrupted = try DataFolder.isBeingSetAside(path)
+        let isInterrupted = try DataDirectory.isBeingSetAside(path)
         guard isInterrupted || old != nil else { return }
         logger.notice(
             """
@@ -47,11 +47,11 @@ struct BackendReplacement {
                 "half": "\(isInterrupted)",
             ])
         // If the data cannot be moved aside, fail now rather than after a possibly endless wait.
-        let claim = try DataFolder.claim(path)
-        try tryEngine()
-        if !isInterrupted { try setup.requireRoomAfterSettingAside() }
+        let claim = try DataDirectory.claim(path)
+        try tryBackend()
+        if !isInterrupted { try setup.requireSpaceAfterSettingAside() }
         claim.release()
-        try await awaitOthers()
+        try await awaitOtherReplicas()
         let aside = try setup.setAside()
         logger.notice(
             """
@@ -61,25 +61,25 @@ struct BackendReplacement {
             metadata: ["kv.node": "\(configuration.name)", "folder": "\(aside)", "backend": "\(type)"])
     }
 
-    private func tryEngine() throws(StorageError) {
+    private func tryBackend() throws(StorageError) {
         let backend = configuration.backend
-        try EngineTrial.run(in: backend.path) { path throws(StorageError) in
+        try BackendTrial.run(in: backend.path) { path throws(StorageError) in
             try BackendRegistry.open(
                 type: backend.type,
-                BackendContext(path: path, partitions: cluster.partitions, options: backend.options), in: engines)
-        } check: { engine throws(StorageError) in
-            try ServerProcess.requireDurable(engine, type: backend.type, in: cluster)
-            try StoreOwnership(of: engine, partitions: cluster.partitions).check(for: nil)
+                BackendContext(path: path, partitions: cluster.partitions, options: backend.options), in: factories)
+        } check: { trial throws(StorageError) in
+            try ServerProcess.requireDurable(trial, type: backend.type, in: cluster)
+            try StoreOwnership(of: trial, partitions: cluster.partitions).check(for: nil)
         }
     }
 
     /// Waits until there has been no obstacle for long enough that the controller's earlier information has expired.
     /// Otherwise nodes that are restarted together could each assume that the other nodes are still up.
-    private func awaitOthers() async throws {
-        try await awaitOthers(tell: tell) { try await Task.sleep(for: BackendReplacement.interval) }
+    private func awaitOtherReplicas() async throws {
+        try await awaitOtherReplicas(tell: tell) { try await Task.sleep(for: BackendReplacement.interval) }
     }
 
-    private func awaitOthers(tell: (String) -> Void, pause: () async throws -> Void) async throws {
+    private func awaitOtherReplicas(tell: (String) -> Void, pause: () async throws -> Void) async throws {
         let configured = cluster.controlAddresses.map(\.description)
         let known = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
         let addresses = try (configured + known.filter { !configured.contains($0) }).map {
@@ -88,7 +88,7 @@ struct BackendReplacement {
         let directory = configuration.backend.path
         let id = try SavedIdentifier(clusterIDIn: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
-        try await BackendReplacement.awaitOthers(
+        try await BackendReplacement.awaitOtherReplicas(
             clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses, id) }, tell: tell,
             pause: pause)
     }
@@ -100,10 +100,10 @@ struct BackendReplacement {
 
     /// Whether the other replicas no longer need this node's data, and that has been true for `clearance`.
     /// - Parameter timeout: how long to wait for them, in addition to `clearance`.
-    func othersAreComplete(within timeout: Duration) async throws -> Bool {
+    func otherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
         let deadline = ContinuousClock.now + clearance + timeout
         do {
-            try await awaitOthers { reason in
+            try await awaitOtherReplicas { reason in
                 logger.warning("waiting for the other replicas", metadata: ["reason": "\(reason)"])
             } pause: {
                 guard ContinuousClock.now < deadline else { throw TimedOut() }
@@ -118,7 +118,7 @@ struct BackendReplacement {
     /// - Parameters:
     ///   - proof: how long there must have been no obstacle, without interruption.
     ///   - tell: called with the obstacle whenever it changes.
-    static func awaitOthers(
+    static func awaitOtherReplicas(
         clearFor proof: Duration, now: () -> ContinuousClock.Instant, obstacle: () async -> String?,
         tell: (String) -> Void, pause: () async throws -> Void
     ) async throws {
@@ -157,10 +157,11 @@ struct BackendReplacement {
         var rejection: String?
         // Every control port forwards the request to the active controller.
         for address in addresses {
-            do throws(Silence) {
-                let answer = try await transport.send(.get, target, to: address, headers: headers, within: .seconds(2))
-                if answer.status == 200 { return BackendReplacement.obstacle(in: answer) }
-                rejection = rejection ?? BackendReplacement.obstacle(in: answer)
+            do throws(TransportFailure) {
+                let response = try await transport.send(
+                    .get, target, to: address, headers: headers, within: .seconds(2))
+                if response.status == 200 { return BackendReplacement.obstacle(in: response) }
+                rejection = rejection ?? BackendReplacement.obstacle(in: response)
             } catch {
                 failure = error.reason
             }
@@ -168,14 +169,14 @@ struct BackendReplacement {
         return rejection ?? "the controller is unreachable (\(failure))"
     }
 
-    static func obstacle(in answer: ServerAnswer) -> String? {
-        guard answer.status == 200 else {
-            let problem = ProblemDocument(answer.body)
+    static func obstacle(in response: ServerResponse) -> String? {
+        guard response.status == 200 else {
+            let problem = ProblemDocument(response.body)
             if problem?.code == "unknown_path" { return "the controller runs an older release: upgrade it first" }
-            return "the controller returned an error (\(problem?.summary ?? "status \(answer.status)"))"
+            return "the controller returned an error (\(problem?.summary ?? "status \(response.status)"))"
         }
         do {
-            let document = try JSONDecoder().decode(DispensableDocument.self, from: Data(answer.body))
+            let document = try JSONDecoder().decode(DispensableDocument.self, from: Data(response.body))
             return document.dispensable ? nil : document.reason ?? "the controller gave no reason"
         } catch {
             return "the server at the controller's address is not a controller of this release"

@@ -18,7 +18,7 @@ struct BackendSetup: Sendable {
     }
 
     let configuration: BackendConfiguration
-    let engines: [BackendFactory]
+    let factories: [BackendFactory]
     let partitions: Int
     let logger: Logger
 
@@ -27,7 +27,8 @@ struct BackendSetup: Sendable {
     private func configured() throws(StorageError) -> Selection {
         let (type, options) = (configuration.type, configuration.options)
         return Selection(
-            type: type, options: options, marker: try BackendRegistry.marker(type: type, options: options, in: engines))
+            type: type, options: options,
+            marker: try BackendRegistry.marker(type: type, options: options, in: factories))
     }
 
     /// The backend from which the data can be converted. `nil` if the configured backend owns the directory, or if the
@@ -49,9 +50,11 @@ struct BackendSetup: Sendable {
     /// The backend that owns the directory, unless it is the configured one or its data is being moved aside.
     func otherBackend() throws(StorageError) -> Selection? {
         let path = configuration.path
-        guard let type = try DataFolder.occupant(of: path), try !DataFolder.isBeingSetAside(path) else { return nil }
+        guard let type = try DataDirectory.occupant(of: path), try !DataDirectory.isBeingSetAside(path) else {
+            return nil
+        }
         let wanted = try configured()
-        let marker = try FolderMarker.type(of: DataFolder.backendPath(of: path)) ?? type
+        let marker = try FolderMarker.type(of: DataDirectory.backendPath(of: path)) ?? type
         guard type != wanted.type || marker.hasPrefix("plugin:") && marker != wanted.marker else { return nil }
         return selection(type: type, marker: marker)
     }
@@ -62,26 +65,28 @@ struct BackendSetup: Sendable {
 
     /// The backend's files at the top level of the data directory.
     func storedFiles() throws(StorageError) -> BackendFiles {
-        let path = DataFolder.place(of: configuration.path)
+        let path = DataDirectory.place(of: configuration.path)
         // An unreadable marker may be part of the corruption for which the data is being moved aside.
-        if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: engines) }
-        guard let type = try DataFolder.occupant(of: path) else { return .unknown }
-        let isStaged = try DataFolder.backendPath(of: path) != path
-        return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: engines)
+        if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: factories) }
+        guard let type = try DataDirectory.occupant(of: path) else { return .unknown }
+        let isStaged = try DataDirectory.backendPath(of: path) != path
+        return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: factories)
     }
 
     /// Checks that the configured backend can start alongside the entries that `setAside` would leave.
-    func requireRoomAfterSettingAside() throws(StorageError) {
+    func requireSpaceAfterSettingAside() throws(StorageError) {
         try ForeignEntries(in: configuration.path, besides: storedFiles())
-            .requireRoom(for: BackendRegistry.files(marker: configured().marker, in: engines))
+            .requireSpace(for: BackendRegistry.files(marker: configured().marker, in: factories))
     }
 
-    /// See `DataFolder.setAside`.
-    func setAside() throws(StorageError) -> String { try DataFolder.setAside(configuration.path, files: storedFiles()) }
+    /// See `DataDirectory.setAside`.
+    func setAside() throws(StorageError) -> String {
+        try DataDirectory.setAside(configuration.path, files: storedFiles())
+    }
 
     /// Returns `true` if durability is unknown until the backend is opened.
     private func isDurable(_ selection: Selection) throws(StorageError) -> Bool {
-        let factory = try BackendRegistry.factory(type: selection.type, in: engines)
+        let factory = try BackendRegistry.factory(type: selection.type, in: factories)
         let description = try factory.describe(selection.options)
         if let problem = factory.rejectedOptions(selection.options, description).first {
             throw StorageError(.invalid, problem.message)
@@ -89,16 +94,16 @@ struct BackendSetup: Sendable {
         return description.durable ?? true
     }
 
-    /// Opens the backend that holds the data. See `EngineOpening` for waiting and errors.
+    /// Opens the backend that holds the data. See `BackendOpening` for waiting and errors.
     /// - Parameter previous: the result of `previousBackend`.
     /// - Returns: the owner of the backend, which has not started any conversion yet.
     func open(
-        in folder: DataFolder, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
+        in directory: DataDirectory, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
         metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String]
     ) async throws -> BackendChanger {
         let wanted = try configured()
         var settings = BackendChanger.Settings(partitions: partitions, metadataNames: metadataNames) {
-            path throws(StorageError) in try leftover(at: path, folder)
+            path throws(StorageError) in try leftover(at: path, directory)
         }
         (settings.reserveBytes, settings.isIdle) = (reserveBytes, isController)
         settings.notify = { change in
@@ -107,17 +112,17 @@ struct BackendSetup: Sendable {
         }
         do {
             // Leftovers may hold the disk space that opening needs.
-            try folder.removeLeftovers(find: settings.findLeftover)
+            try directory.removeLeftovers(find: settings.findLeftover)
             if previous == nil { forgetOptions(except: wanted) }
         } catch {
             logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
         }
-        let current = choice(previous ?? wanted, folder)
-        let backend = try await EngineOpening.open(in: folder, logger: logger, with: current.open)
+        let current = choice(previous ?? wanted, directory)
+        let backend = try await BackendOpening.open(in: directory, logger: logger, with: current.open)
         do throws(StorageError) {
-            let hasRun: Bool = isController ? !folder.isNew : try folder.hasJournal()
+            let hasRun: Bool = isController ? !directory.isNew : try directory.hasJournal()
             if hasRun, previous == nil { try requireSameStore(backend, as: wanted) }
-            try claim(backend, for: folder, hasRun: hasRun, isController: isController)
+            try claim(backend, for: directory, hasRun: hasRun, isController: isController)
         } catch {
             try backend.close()
             throw error
@@ -130,7 +135,7 @@ struct BackendSetup: Sendable {
                 metadata: ["error": "\(error)"])
         }
         return BackendChanger(
-            backend, as: current, changingTo: previous.map { _ in choice(wanted, folder) }, in: folder,
+            backend, as: current, changingTo: previous.map { _ in choice(wanted, directory) }, in: directory,
             settings: settings)
     }
 
@@ -149,16 +154,16 @@ struct BackendSetup: Sendable {
 
     /// A node that has run before only checks the owner. A claim would tie a wiped store to data that the node is about
     /// to give up, and its checkpoint identifies the directory anyway.
-    private func claim(_ backend: any StorageBackend, for folder: DataFolder, hasRun: Bool, isController: Bool)
+    private func claim(_ backend: any StorageBackend, for directory: DataDirectory, hasRun: Bool, isController: Bool)
         throws(StorageError)
     {
         let ownership = StoreOwnership(of: backend, partitions: partitions)
         do throws(StorageError) {
             if hasRun, !isController {
-                try ownership.check(for: folder.identity, adoptsData: true)
+                try ownership.check(for: directory.identity, adoptsData: true)
             } else {
-                try folder.ballast.relieving { () throws(StorageError) in
-                    try ownership.claim(for: folder.identity, adoptsData: hasRun)
+                try directory.ballast.relieving { () throws(StorageError) in
+                    try ownership.claim(for: directory.identity, adoptsData: hasRun)
                 }
             }
         } catch {
@@ -177,28 +182,28 @@ struct BackendSetup: Sendable {
         }
     }
 
-    private func choice(_ selection: Selection, _ folder: DataFolder) -> BackendChanger.Choice {
-        let files = BackendRegistry.files(marker: selection.marker, in: engines)
+    private func choice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.Choice {
+        let files = BackendRegistry.files(marker: selection.marker, in: factories)
         return BackendChanger.Choice(type: selection.type, name: selection.name, files: files) {
             path throws(StorageError) in
             var context = BackendContext(path: path, partitions: partitions, options: selection.options)
-            context.level = folder.currentLevel
-            return try BackendRegistry.open(type: selection.type, context, in: engines)
+            context.level = directory.currentLevel
+            return try BackendRegistry.open(type: selection.type, context, in: factories)
         }
     }
 
-    private func leftover(at path: String, _ folder: DataFolder) throws(StorageError) -> DataFolder.Leftover? {
+    private func leftover(at path: String, _ directory: DataDirectory) throws(StorageError) -> DataDirectory.Leftover? {
         guard let marker = try FolderMarker.type(of: path) else { return nil }
         // RocksDB has the same marker under both of its types, and only `plugin` knows where the library is.
         let hasLibrary = saved.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
-        let leftover = choice(selection(type: type, marker: marker), folder)
+        let leftover = choice(selection(type: type, marker: marker), directory)
         var files = leftover.files
-        if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: folder.backendPath) == marker {
+        if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
             // The store that holds the data shows which names this backend uses.
-            files = .named(Set(try SystemDisk().names(in: folder.backendPath).filter { !$0.hasPrefix(".backend") }))
+            files = .named(Set(try SystemDisk().names(in: directory.backendPath).filter { !$0.hasPrefix(".backend") }))
         }
-        return DataFolder.Leftover(files: files) { () throws(StorageError) in try leftover.open(path) }
+        return DataDirectory.Leftover(files: files) { () throws(StorageError) in try leftover.open(path) }
     }
 
     private func log(_ change: BackendChange) {

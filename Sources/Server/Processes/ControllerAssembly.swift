@@ -18,7 +18,7 @@ extension ControllerSettings {
         allowsBootstrap = cluster.allowBootstrap
         isolatesZones = cluster.isolateZones
         isNetworked = cluster.nodes.contains { !$0.advertise.isLoopback }
-        isSecured = cluster.securityFolder != nil
+        isSecured = cluster.securityDirectory != nil
         firstControlAddress = cluster.controlAddresses[0].description
         joinTemplate = JoinConfiguration.template(of: cluster)
         for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {

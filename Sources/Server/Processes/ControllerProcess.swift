@@ -14,11 +14,11 @@ package struct ControllerProcess {
     let cluster: ClusterConfiguration
     let configuration: ControllerConfiguration
     let logger: Logger
-    let engines: [BackendFactory]
+    let factories: [BackendFactory]
 
-    /// - Parameter engines: the backends that the configuration may name.
+    /// - Parameter factories: the backends that the configuration may name.
     /// - Throws: if the configuration has no separate controller.
-    package init(cluster: ClusterConfiguration, engines: [BackendFactory] = BackendRegistry.standard) throws {
+    package init(cluster: ClusterConfiguration, factories: [BackendFactory] = BackendRegistry.standard) throws {
         guard let configuration = cluster.controller else {
             throw Server.Failure(
                 description: "cannot start a separate controller: the configuration embeds it in the nodes. "
@@ -26,7 +26,7 @@ package struct ControllerProcess {
         }
         self.cluster = cluster
         self.configuration = configuration
-        self.engines = engines
+        self.factories = factories
         logger = ProcessLog.logger(configuration.log)
     }
 
@@ -41,24 +41,26 @@ package struct ControllerProcess {
                 .damaged,
                 """
                 the controller's data directory is corrupt. Run `kv rejoin controller --as-new --data-dir \
-                \(Wording.shellWord(DataFolder.place(of: configuration.backend.path)))`, restart the controller, and \
+                \(Wording.shellWord(DataDirectory.place(of: configuration.backend.path)))`, restart the controller, and \
                 run `kv recover` to rebuild the cluster map from the nodes
                 """, cause: error.description, path: configuration.backend.path)
         }
     }
 
     private func start(stopOnEndOfInput: Bool) async throws {
-        let security = try ServerSecurity(folder: cluster.securityFolder, name: "controller")
+        let security = try ServerSecurity(directory: cluster.securityDirectory, name: "controller")
         let setup = BackendSetup(
-            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+            configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
         let previous = try setup.previousBackend()
-        let folder = try await StartRetry.whileFull(logger) {
-            try DataFolder(path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
+        let directory = try await StartRetry.whileFull(logger) {
+            try DataDirectory(
+                path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
-        FolderReport(folder).log(to: logger)
-        try security.access?.keepClusterTokens(inDataDirectory: folder.path)
+        DirectoryReport(directory).log(to: logger)
+        try security.access?.keepClusterTokens(inDataDirectory: directory.path)
         let changer = try await StartRetry.whileFull(logger) {
-            try await setup.open(in: folder, previous: previous, isController: true) { backend throws(StorageError) in
+            try await setup.open(in: directory, previous: previous, isController: true) {
+                backend throws(StorageError) in
                 try Controller.metadataNames(in: backend)
             }
         }
@@ -67,9 +69,9 @@ package struct ControllerProcess {
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         var settings = ControllerSettings(cluster)
-        settings.expectsCluster = KnownPeers(dataDirectory: folder.path).exist
+        settings.expectsCluster = KnownPeers(dataDirectory: directory.path).exist
         let controller = try await StartRetry.whileFull(logger) { [settings] in
-            try Controller(settings: settings, backend: RelievedBackend(backend, folder.ballast), logger: logger)
+            try Controller(settings: settings, backend: BallastBackend(backend, directory.ballast), logger: logger)
         }
         let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
@@ -78,16 +80,17 @@ package struct ControllerProcess {
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
-                    async let watching: Void = Self.watch(folder.ballast, security.access, notes, for: controller)
+                    async let watching: Void = Self.watch(directory.ballast, security.access, notes, for: controller)
                     async let sharing: Void = tokens.run()
                     await controller.run()
                     _ = await (watching, sharing)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
-                owner: .process(stopsOnEndOfInput: stopOnEndOfInput), leave: { await controller.stopJudging() })
+                owner: .process(stopsOnEndOfInput: stopOnEndOfInput), leave: { await controller.stopFailureDetection() }
+            )
         }
         try backend.close()
-        folder.release()
+        directory.release()
         logger.notice("controller stopped, state saved")
     }
 

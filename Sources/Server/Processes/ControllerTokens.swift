@@ -36,13 +36,13 @@ struct ControllerTokens {
     }
 
     private func send(_ report: TokenReport, to address: String, _ transport: Transport) async throws -> TokenLedger? {
-        let answer = try await transport.send(
+        let response = try await transport.send(
             .post, "/internal/tokens", to: ServerAddress("https://\(address)"),
             headers: [("content-type", "application/json")], body: Array(JSONEncoder().encode(report)),
             within: .seconds(2))
-        guard answer.status == 200 else {
-            throw ControllerLinkError(address: address, reason: "status \(answer.status)")
+        guard response.status == 200 else {
+            throw ControllerLinkError(address: address, reason: "status \(response.status)")
         }
-        return try JSONDecoder().decode([String: TokenLedger?].self, from: Data(answer.body))["tokens"] ?? nil
+        return try JSONDecoder().decode([String: TokenLedger?].self, from: Data(response.body))["tokens"] ?? nil
     }
 }

@@ -50,7 +50,7 @@ struct CorruptionRecovery {
     func resume() async throws {
         guard let reason = try earlierFinding() else { return }
         logFinding(reason)
-        if try await peers.othersAreComplete(within: peers.cluster.failAfter) { throw Rebuild(reason: reason) }
+        if try await peers.otherReplicasAreComplete(within: peers.cluster.failAfter) { throw Rebuild(reason: reason) }
     }
 
     func monitor(_ backend: any StorageBackend) throws(StorageError) -> MonitoredBackend {
@@ -59,14 +59,14 @@ struct CorruptionRecovery {
 
     /// Quarantines data that the node can't start with.
     /// - Throws: the corruption itself if the peers need the data, or it can't be moved; `CancellationError`.
-    func giveUp(_ damage: DamagedData) async throws {
-        logFinding(damage.error.description)
-        guard canRebuild, try await peers.othersAreComplete(within: timeout) else { throw damage.error }
+    func giveUp(_ corruption: CorruptData) async throws {
+        logFinding(corruption.error.description)
+        guard canRebuild, try await peers.otherReplicasAreComplete(within: timeout) else { throw corruption.error }
         do throws(StorageError) {
-            try quarantine.moveData(reason: damage.error.description)
+            try quarantine.moveData(reason: corruption.error.description)
         } catch {
             logger.error("failed to quarantine the corrupt data", metadata: ["error": "\(error)"])
-            throw damage.error
+            throw corruption.error
         }
     }
 
@@ -107,7 +107,7 @@ struct CorruptionRecovery {
             logFinding(reason)
             guard canRebuild else { return nil }
             quarantine.record(reason)
-            while try await !peers.othersAreComplete(within: timeout) {}
+            while try await !peers.otherReplicasAreComplete(within: timeout) {}
             return reason
         }
     }

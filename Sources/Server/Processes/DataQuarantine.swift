@@ -32,7 +32,7 @@ struct DataQuarantine {
             logger.warning("failed to delete old corrupt data", metadata: ["error": "\(error)"])
         }
         record(reason)
-        let aside = try DataFolder.setAside(path, files: files())
+        let aside = try DataDirectory.setAside(path, files: files())
         logger.warning(
             "corrupt data quarantined, rebuilding from the other replicas; delete it when the cluster is healthy",
             metadata: ["folder": "\(aside)"])

@@ -19,7 +19,7 @@ struct HTTPControllerLink: ControllerLink {
     /// The timeout of a heartbeat. It is short, because the next heartbeat follows soon.
     static let timeout = TimeAmount.seconds(2)
     /// A response holds at most one cluster map.
-    static let maximumAnswerLength = 16 << 20
+    static let maximumResponseLength = 16 << 20
 
     /// `http` or `https`.
     let scheme: String
@@ -75,7 +75,7 @@ struct HTTPControllerLink: ControllerLink {
             let response = try await client.execute(request, deadline: .now() + HTTPControllerLink.timeout)
             status = response.status
             location = response.headers.first(name: "location")
-            body = try await response.body.collect(upTo: HTTPControllerLink.maximumAnswerLength)
+            body = try await response.body.collect(upTo: HTTPControllerLink.maximumResponseLength)
         } catch let error as CancellationError {
             throw error
         } catch {
@@ -111,7 +111,7 @@ struct ControllerLinkError: Error, CustomStringConvertible {
     /// The reason in terms that an operator understands. The HTTP library's own descriptions are meant for its authors.
     static func reason(of error: any Error) -> String {
         if error is NIOTooManyBytesError { return "the response exceeds the maximum size of a cluster map" }
-        let silence = Silence(error)
+        let silence = TransportFailure(error)
         return silence.isUntrusted
             ? "the TLS handshake failed; check that the cluster CA signed the certificates of both processes"
             : silence.reason

@@ -19,7 +19,7 @@ import ServiceLifecycle
 /// listeners. `kv node`, `Server` and `StoreNode` all run this. Read it from top to bottom.
 package struct NodeAssembly: Service {
     private struct OpenData {
-        let folder: DataFolder
+        let directory: DataDirectory
         let backend: MonitoredBackend
         let changer: BackendChanger
     }
@@ -34,23 +34,23 @@ package struct NodeAssembly: Service {
     private let configuration: NodeConfiguration
     private let owner: ServerOwner
     private let logger: Logger
-    private let engines: [BackendFactory]
+    private let factories: [BackendFactory]
     private let budget: ResourceBudget
     private var maximumWatches: Int { budget.watches(configured: configuration.limits.maxStreams) }
     private let arguments: [String]?
 
     /// - Parameters:
-    ///   - engines: the backends that the configuration may name.
+    ///   - factories: the backends that the configuration may name.
     ///   - arguments: see `NodeLaunch.arguments`.
     package init(
         cluster: ClusterConfiguration, configuration: NodeConfiguration, owner: ServerOwner, logger: Logger,
-        engines: [BackendFactory] = BackendRegistry.standard, arguments: [String]? = nil
+        factories: [BackendFactory] = BackendRegistry.standard, arguments: [String]? = nil
     ) {
         self.cluster = cluster
         self.configuration = configuration
         self.owner = owner
         self.logger = logger
-        self.engines = engines
+        self.factories = factories
         self.arguments = arguments
         budget = ResourceBudget(
             MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
@@ -64,15 +64,16 @@ package struct NodeAssembly: Service {
     /// - Throws: why it cannot start or continue: `StorageError`, `HTTPServerError`, `PeerNetworkError`.
     package func run() async throws {
         while true {
-            let security = try ServerSecurity(folder: cluster.securityFolder, name: configuration.name)
+            let security = try ServerSecurity(directory: cluster.securityDirectory, name: configuration.name)
             let replacement = BackendReplacement(
-                cluster: cluster, configuration: configuration, engines: engines, security: security, logger: logger)
+                cluster: cluster, configuration: configuration, factories: factories, security: security, logger: logger
+            )
             let recovery = CorruptionRecovery(replacement)
             do {
                 return try await withData(replacement, recovery) { data in
                     try await withLoops { try await serve(data, on: $0, security, recovery) }
                 }
-            } catch let end as NodeSucceeded {
+            } catch let end as NodeReplaced {
                 let aside = try await blocking { try replacement.setup.setAside() }
                 logger.warning(
                     """
@@ -80,9 +81,9 @@ package struct NodeAssembly: Service {
                     cluster is healthy
                     """,
                     metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])
-            } catch let damage as DamagedData {
-                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, damage.error.description))
-                try await blocking { try await recovery.giveUp(damage) }
+            } catch let corruption as CorruptData {
+                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, corruption.error.description))
+                try await blocking { try await recovery.giveUp(corruption) }
             } catch let rebuild as CorruptionRecovery.Rebuild {
                 owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
                 try await blocking { try recovery.quarantine.moveData(reason: rebuild.reason) }
@@ -100,15 +101,17 @@ package struct NodeAssembly: Service {
         let setup = replacement.setup
         let previous = try await blocking { try setup.previousBackend() }
         if previous == nil { try await blocking { try await replacement.prepare() } }
-        let folder = try await opening {
-            try DataFolder(path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
+        let directory = try await opening {
+            try DataDirectory(
+                path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
-        FolderReport(folder).log(to: logger)
-        defer { folder.release() }
-        try replacement.security.access?.keepClusterTokens(inDataDirectory: folder.path)
+        DirectoryReport(directory).log(to: logger)
+        defer { directory.release() }
+        try replacement.security.access?.keepClusterTokens(inDataDirectory: directory.path)
         try await recovery.resume()
         let changer = try await opening {
-            try await setup.open(in: folder, previous: previous, reserveBytes: configuration.limits.diskReserveBytes) {
+            try await setup.open(in: directory, previous: previous, reserveBytes: configuration.limits.diskReserveBytes)
+            {
                 [cluster] backend throws(StorageError) in
                 try Node.metadataNames(in: backend, partitions: cluster.partitions)
             }
@@ -116,7 +119,7 @@ package struct NodeAssembly: Service {
         defer { close(changer) }
         let backend = try await opening { try recovery.monitor(changer.backend) }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
-        try await body(OpenData(folder: folder, backend: backend, changer: changer))
+        try await body(OpenData(directory: directory, backend: backend, changer: changer))
     }
 
     /// If the node has run, it has already closed its backend and reported any failure.
@@ -129,7 +132,7 @@ package struct NodeAssembly: Service {
 
     /// Runs a step that opens the node's data.
     private func opening<Result>(_ step: () async throws -> Result) async throws -> Result {
-        try await DamagedData.naming {
+        try await CorruptData.naming {
             try await StartRetry.whileFull(logger) { error in
                 owner.host?.startIsDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
             } _: {
@@ -192,15 +195,15 @@ package struct NodeAssembly: Service {
     ) throws -> Node {
         var settings = settings
         settings.launch = NodeLaunch(
-            directory: data.folder.path, arguments: arguments,
-            isJoined: try Enrollment.read(in: data.folder.path) != nil,
+            directory: data.directory.path, arguments: arguments,
+            isJoined: try Enrollment.read(in: data.directory.path) != nil,
             mayCreateCluster: cluster.allowBootstrap && cluster.isFounder(configuration))
         settings.currentBackend = { [changer = data.changer] in
             let current = changer.current
             return BackendLabel(type: current.type, name: current.name)
         }
         return try Node(
-            settings: settings, folder: data.folder, backend: data.backend, storageSettings: storageSettings,
+            settings: settings, directory: data.directory, backend: data.backend, storageSettings: storageSettings,
             controller: controller, loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -276,10 +279,10 @@ package struct NodeAssembly: Service {
         _ node: Node, _ data: OpenData, _ control: ControlPlane, on loops: Loops, _ security: ServerSecurity,
         _ recovery: CorruptionRecovery
     ) async throws {
-        if data.folder.ballast.isShort {
+        if data.directory.ballast.isShort {
             logger.warning(
                 "disk full: starting with reserved space; writes other than deletes are rejected until space is freed",
-                metadata: ["folder": "\(data.folder.path)"])
+                metadata: ["folder": "\(data.directory.path)"])
         }
         let (backend, redisValueBytes) = (data.backend, configuration.limits.maxRedisValueBytes)
         let redis = try RedisAssembly(

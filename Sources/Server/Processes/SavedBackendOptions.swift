@@ -12,7 +12,7 @@ package struct SavedBackendOptions {
 
     private let path: String
 
-    package init(dataDirectory: String) { path = "\(DataFolder.place(of: dataDirectory))/.kv/backend-options.json" }
+    package init(dataDirectory: String) { path = "\(DataDirectory.place(of: dataDirectory))/.kv/backend-options.json" }
 
     /// Empty if none were saved. An unreadable file is treated as absent: a backend that needs its options then fails
     /// to load, and the node resyncs from its peers instead.

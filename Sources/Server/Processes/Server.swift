@@ -5,7 +5,7 @@ public import KVProtocols
 /// Runs a cluster's processes inside another application, with that application's own storage backends:
 ///
 /// ```swift
-/// let server = try Server(configuration: "cluster.json", engines: [MyEngine.factory])
+/// let server = try Server(configuration: "cluster.json", engines: [MyBackend.factory])
 /// try await server.runNode("worker1")
 /// ```
 ///
@@ -14,7 +14,7 @@ public import KVProtocols
 /// your own service, use `StoreNode` from the `KVStore` product.
 public struct Server: Sendable {
     private let cluster: ClusterConfiguration
-    private let engines: [BackendFactory]
+    private let factories: [BackendFactory]
 
     /// A human-readable reason why a server cannot start.
     public struct Failure: Error, CustomStringConvertible {
@@ -22,25 +22,25 @@ public struct Server: Sendable {
     }
 
     /// - Parameters:
-    ///   - path: the cluster's configuration file. It may name the backends in `engines` as well as the built-in ones.
-    ///   - engines: additional backends. Their types must differ from each other and from the built-in ones.
+    ///   - path: the cluster's configuration file. It may name the additional backends and the built-in ones.
+    ///   - factories: additional backends. Their types must differ from each other and from the built-in ones.
     /// - Throws: `Failure`, which lists all problems in the file.
-    public init(configuration path: String, engines: [BackendFactory] = []) throws(Failure) {
-        self.engines = try Server.backends(adding: engines)
+    public init(configuration path: String, engines factories: [BackendFactory] = []) throws(Failure) {
+        self.factories = try Server.backends(adding: factories)
         do throws(ConfigurationProblems) {
-            cluster = try ClusterConfiguration.load(path: path, knownBackends: self.engines)
+            cluster = try ClusterConfiguration.load(path: path, knownBackends: self.factories)
         } catch {
             throw Failure(description: error.description)
         }
     }
 
     /// The built-in backends and the application's own.
-    package static func backends(adding engines: [BackendFactory]) throws(Failure) -> [BackendFactory] {
+    package static func backends(adding factories: [BackendFactory]) throws(Failure) -> [BackendFactory] {
         // For compatibility with applications that registered their own `rocksdb` before this package had that type,
         // theirs takes precedence.
-        let hasOwnRocksDB = engines.contains { $0.type == "rocksdb" }
+        let hasOwnRocksDB = factories.contains { $0.type == "rocksdb" }
         let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
-        let all = standard + engines.map { FolderMarker.guarding($0) }
+        let all = standard + factories.map { FolderMarker.guarding($0) }
         let types = all.map(\.type)
         if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
             throw Failure(description: "two backends are registered with the type \"\(twice)\"")
@@ -60,7 +60,7 @@ public struct Server: Sendable {
         ReloadSignal.install()
         try await NodeAssembly(
             cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: false),
-            logger: ProcessLog.logger(node.log), engines: engines
+            logger: ProcessLog.logger(node.log), factories: factories
         ).run()
     }
 
@@ -69,6 +69,6 @@ public struct Server: Sendable {
     public func runController() async throws {
         ProcessLimits.prepare()
         ReloadSignal.install()
-        try await ControllerProcess(cluster: cluster, engines: engines).run(stopOnEndOfInput: false)
+        try await ControllerProcess(cluster: cluster, factories: factories).run(stopOnEndOfInput: false)
     }
 }

@@ -29,7 +29,7 @@ enum ServerProcess {
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .error)
         let isStopping = Atomic(false)
-        let leaving = LeavingService {
+        let leaving = PreShutdownService {
             isStopping.store(true, ordering: .relaxed)
             await leave()
         }

@@ -34,7 +34,7 @@ public final class AccessControl: Sendable {
         var windowEnds = ContinuousClock.now
         /// The number of failures since startup, and how many of them have been logged.
         var allFailures: UInt64 = 0
-        var toldFailures: UInt64 = 0
+        var loggedFailures: UInt64 = 0
     }
 
     private let path: String
@@ -126,13 +126,13 @@ public final class AccessControl: Sendable {
     }
 
     /// Whether the sender of this field still has its earlier grant. For long-lived streams.
-    public func isStillRight(authorization field: String, _ earlier: Grant) -> Bool {
-        grantIfRight(authorization: field) == earlier
+    public func isStillValid(authorization field: String, _ earlier: Grant) -> Bool {
+        grantIfValid(authorization: field) == earlier
     }
 
     /// Like `grant`, but returns `nil` without a valid token and does not count the failure. For the fast path, whose
     /// rejected requests are checked again, and for rechecking a stream.
-    public func grantIfRight(authorization field: String) -> Grant? {
+    public func grantIfValid(authorization field: String) -> Grant? {
         AccessToken.presented(field).flatMap { grant(of: $0) }
     }
 
@@ -169,11 +169,11 @@ public final class AccessControl: Sendable {
     public var reloadError: String? { state.locked { $0.reloadError } }
 
     /// Logs authentication failures at most once per window, however many there are.
-    private func tellOfFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
+    private func logFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
         guard ContinuousClock.now >= last + AccessControl.window else { return }
         let count = state.locked { state in
-            defer { state.toldFailures = state.allFailures }
-            return state.allFailures - state.toldFailures
+            defer { state.loggedFailures = state.allFailures }
+            return state.allFailures - state.loggedFailures
         }
         guard count > 0 else { return }
         last = .now
@@ -183,12 +183,12 @@ public final class AccessControl: Sendable {
     /// Applies changes to the file within about a second, until cancelled. An unreadable file changes nothing, and is
     /// logged once, reported by `reloadError` and retried every second.
     public func follow(logger: Logger) async {
-        var lastTold = ContinuousClock.now - AccessControl.window
+        var lastLogged = ContinuousClock.now - AccessControl.window
         var seen = (stamp: firstStamp, signals: ReloadSignal.count)
         while !Task.isCancelled {
             defer { saveClusterTokens(logger: logger) }
             do { try await Task.sleep(for: AccessControl.pause) } catch { return }
-            tellOfFailures(logger, &lastTold)
+            logFailures(logger, &lastLogged)
             let now = (stamp: SecretFile.stamp(path), signals: ReloadSignal.count)
             guard now != seen || reloadError != nil else { continue }
             seen = now

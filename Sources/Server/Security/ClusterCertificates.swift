@@ -46,13 +46,13 @@ public final class ClusterCertificates: Sendable {
     }
 
     /// - Throws: `SecurityError`, also if other users can read the key.
-    public init(folder: String, name: String) throws(SecurityError) {
+    public init(directory: String, name: String) throws(SecurityError) {
         self.name = name
         // The pods of a StatefulSet share their mount paths, so their files cannot be named after them.
         let isGeneric: Bool =
-            SecretFile.stamp("\(folder)/\(name).crt").isEmpty && !SecretFile.stamp("\(folder)/tls.crt").isEmpty
+            SecretFile.stamp("\(directory)/\(name).crt").isEmpty && !SecretFile.stamp("\(directory)/tls.crt").isEmpty
         let stem: String = isGeneric ? "tls" : name
-        paths = ["\(folder)/ca.crt", "\(folder)/\(stem).crt", "\(folder)/\(stem).key"]
+        paths = ["\(directory)/ca.crt", "\(directory)/\(stem).crt", "\(directory)/\(stem).key"]
         firstStamps = paths.map(SecretFile.stamp)
         content = Mutex(try CertificateFiles(paths))
     }
@@ -68,17 +68,17 @@ public final class ClusterCertificates: Sendable {
     public func follow(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var isPending = false
-        var toldAt = Date.distantPast
+        var warnedAt = Date.distantPast
         if let remark = content.locked({ $0.remark }) { logger.warning("\(remark)") }
         checkCurrent(logger)
         while !Task.isCancelled {
-            tellOfEnd(logger, &toldAt)
+            warnOfExpiry(logger, &warnedAt)
             do { try await Task.sleep(for: ClusterCertificates.pause) } catch { return }
             let now = (stamps: paths.map(SecretFile.stamp), signals: ReloadSignal.count)
             if now != seen || isPending {
                 seen = now
                 isPending = !reload(logger)
-                if !isPending { toldAt = .distantPast }
+                if !isPending { warnedAt = .distantPast }
             } else if problem != nil {
                 checkCurrent(logger)
             }
@@ -121,17 +121,17 @@ public final class ClusterCertificates: Sendable {
     /// - Returns: whether the problem has changed.
     private func note(_ problem: String?) -> Bool { lastProblem.locked { exchange(&$0, with: problem) != problem } }
 
-    private func tellOfEnd(_ logger: Logger, _ toldAt: inout Date) {
+    private func warnOfExpiry(_ logger: Logger, _ warnedAt: inout Date) {
         let (now, end, authorityEnd) = (Date(), end, authorityEnd)
-        guard now >= toldAt + ClusterCertificates.day else { return }
+        guard now >= warnedAt + ClusterCertificates.day else { return }
         if authorityEnd < now + TimeInterval(Heartbeat.authorityWarningSeconds) {
-            toldAt = now
+            warnedAt = now
             logger.warning(
                 "a CA \(authorityEnd < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
                 metadata: ["end": "\(authorityEnd)"])
         }
-        guard end < now + SecurityFolder.renewalTime else { return }
-        toldAt = now
+        guard end < now + SecurityDirectory.renewalTime else { return }
+        warnedAt = now
         let state = end < now ? "has expired, so peers and clients reject it" : "expires soon"
         logger.warning(
             "the certificate of this process \(state); run `kv security init` and copy the new files to this machine",

@@ -24,7 +24,7 @@ struct OpenSSL {
     /// - Parameter isSelfSigned: otherwise the first CA in `ca.crt` signs, with `ca.key`.
     func issue(_ order: Order, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
         let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
-        let files = SecurityFolder(path: "\(directory)/\(scratch)")
+        let files = SecurityDirectory(path: "\(directory)/\(scratch)")
         try files.create()
         // It holds nothing secret, so a failure to remove it is harmless.
         defer { try? FileManager.default.removeItem(atPath: files.path) }

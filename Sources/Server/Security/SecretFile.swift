@@ -31,7 +31,7 @@ enum SecretFile {
     static func check(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
         let file = try inspect(path)
         let isOwn = file.st_uid == user && user != 0
-        let imposed: UInt32 = GroupVolume.imposedPermissions(ofDirectory: parentFolder(of: path)) & 0o070
+        let imposed: UInt32 = GroupVolume.imposedPermissions(ofDirectory: parentDirectory(of: path)) & 0o070
         guard !isOwn || UInt32(file.st_mode) & 0o077 & ~imposed == 0 else {
             throw SecurityError(path: path, "is accessible to users other than its owner; run chmod 600 on it")
         }

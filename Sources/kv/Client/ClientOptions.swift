@@ -111,7 +111,7 @@ struct OutputOptions: ParsableArguments {
     var output: OutputFormat?
 }
 
-extension ServerAnswer {
+extension ServerResponse {
     /// Prints the server's JSON document, followed by a newline.
     func printJSON() { Terminal.write(Output.json(body)) }
 }

@@ -44,7 +44,7 @@ final class CommandClient: Sendable {
     /// Like `Endpoint.request`, with failover.
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
-    ) async throws(CommandFailure) -> ServerAnswer {
+    ) async throws(CommandFailure) -> ServerResponse {
         if method == .get, probe.destination == .anyServer { return try await read(target, headers) }
         return try await oneAtATime(isWrite: method != .get) { server async throws(CommandFailure) in
             try await server.request(method, target, headers: headers, body: body)
@@ -64,7 +64,9 @@ final class CommandClient: Sendable {
 
     /// - Returns: `nil` when the server has closed the stream.
     func next(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
-        do throws(Silence) { return try await events.next() } catch { throw current.failure(error, isWrite: false) }
+        do throws(TransportFailure) { return try await events.next() } catch {
+            throw current.failure(error, isWrite: false)
+        }
     }
 
     /// A client for bulk writes, which sends each request to the key's leader. Guessed endpoints, and URLs with a
@@ -94,9 +96,9 @@ final class CommandClient: Sendable {
     }
 
     func decode<Document: Decodable>(
-        _ type: Document.Type, from answer: ServerAnswer
+        _ type: Document.Type, from response: ServerResponse
     ) throws(CommandFailure) -> Document {
-        try current.decode(type, from: answer)
+        try current.decode(type, from: response)
     }
 
     private var current: Endpoint { state.locked { $0.selection?.server } ?? endpoints[0] }
@@ -145,11 +147,11 @@ final class CommandClient: Sendable {
     }
 
     /// A server can hang after its probe, so a slow read is also sent to the next endpoint.
-    private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerAnswer {
+    private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerResponse {
         let first = try await select(excluding: [])
         let deadline = ContinuousClock.now + timeout
         let order = [first.index] + state.locked { $0.order }.filter { $0 != first.index }
-        let winner: (index: Int, result: Result<ServerAnswer, CommandFailure>) = try await Race.first(
+        let winner: (index: Int, result: Result<ServerResponse, CommandFailure>) = try await Race.first(
             of: order, headStart: timeout / max(4, order.count + 1)
         ) { [self] index in
             let endpoint = endpoints[index]
@@ -159,8 +161,8 @@ final class CommandClient: Sendable {
                 return .failure(failure)
             }
             do throws(CommandFailure) {
-                let answer = try await endpoint.limited(to: deadline - .now).request(.get, target, headers: headers)
-                return .success((index, .success(answer)))
+                let response = try await endpoint.limited(to: deadline - .now).request(.get, target, headers: headers)
+                return .success((index, .success(response)))
             } catch {
                 // A definite response, such as an absent key, also wins the race.
                 return error.isTransient ? .failure(error) : .success((index, .failure(error)))

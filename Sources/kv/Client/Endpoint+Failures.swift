@@ -7,10 +7,10 @@ import KVSystem
 extension Endpoint {
     /// The error for a request that got no response.
     /// - Parameter expiry: describes the expired certificate that made the handshake fail.
-    func failure(_ silence: Silence, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
+    func failure(_ silence: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(silence.reason)"
         if silence.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
-        if silence.isHungUp, url.hasPrefix("http://") {
+        if silence.isClosedByServer, url.hasPrefix("http://") {
             message += " (if the cluster uses TLS, use an https:// URL)"
         }
         guard isWrite, !silence.isUnsent else {
@@ -23,12 +23,12 @@ extension Endpoint {
             isTransient: silence.isTransient)
     }
 
-    func failure(_ answer: ServerAnswer, isWrite: Bool) -> CommandFailure {
-        guard let problem = ProblemDocument(answer.body), problem.code != nil else {
-            return Endpoint.foreign(answer, from: url, isWrite: isWrite)
+    func failure(_ response: ServerResponse, isWrite: Bool) -> CommandFailure {
+        guard let problem = ProblemDocument(response.body), problem.code != nil else {
+            return Endpoint.foreign(response, from: url, isWrite: isWrite)
         }
-        var failure = Endpoint.failure(status: answer.status, problem, isWrite: isWrite)
-        failure.status = answer.status
+        var failure = Endpoint.failure(status: response.status, problem, isWrite: isWrite)
+        failure.status = response.status
         failure.problemCode = problem.code
         failure.hadNoEffect = problem.outcome == "not_applied" && failure.code != .outcomeUnknown
         return failure
@@ -63,16 +63,16 @@ extension Endpoint {
 
     /// The error for a response that did not come from the store, but perhaps from a proxy, a login page or another
     /// server. A write may still have reached the store, unless the status is 3xx or 4xx.
-    static func foreign(_ answer: ServerAnswer, from url: String, isWrite: Bool) -> CommandFailure {
-        let server = answer.header("server")
+    static func foreign(_ response: ServerResponse, from url: String, isWrite: Bool) -> CommandFailure {
+        let server = response.header("server")
         let who = server.isEmpty ? "" : " (server: \(server))"
         let message =
             """
-            the response from \(url) (status \(answer.status)) is not from a kv server\(who); check the URL \
+            the response from \(url) (status \(response.status)) is not from a kv server\(who); check the URL \
             and any proxies
             """
-        let isTransient = [502, 503, 504].contains(answer.status)
-        guard isWrite, !(300..<500 ~= answer.status) else {
+        let isTransient = [502, 503, 504].contains(response.status)
+        guard isWrite, !(300..<500 ~= response.status) else {
             return CommandFailure(.error, message, isTransient: isTransient)
         }
         return CommandFailure(

@@ -65,9 +65,9 @@ struct Endpoint: Sendable {
     /// - Throws: `CommandFailure` if there is no response, with `.outcomeUnknown` for a write that may have arrived.
     func send(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
-    ) async throws(CommandFailure) -> ServerAnswer {
+    ) async throws(CommandFailure) -> ServerResponse {
         let (address, transport) = try connections()
-        do throws(Silence) {
+        do throws(TransportFailure) {
             return try await transport.send(
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
                 within: timeout)
@@ -76,7 +76,7 @@ struct Endpoint: Sendable {
         }
     }
 
-    private func expiredCertificate(after silence: Silence) async -> String? {
+    private func expiredCertificate(after silence: TransportFailure) async -> String? {
         guard silence.isUntrusted else { return nil }
         return await CertificateDates.problem(at: url, authority: TargetOptions.variable("KV_CA"))
     }
@@ -86,13 +86,13 @@ struct Endpoint: Sendable {
     ///   response did not come from this store.
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
-    ) async throws(CommandFailure) -> ServerAnswer {
-        let answer = try await send(method, target, headers: headers, body: body)
-        if answer.status >= 300 { throw failure(answer, isWrite: method != .get) }
-        guard !target.hasPrefix("/kv/") || answer.isOfNode else {
-            throw Endpoint.foreign(answer, from: url, isWrite: method != .get)
+    ) async throws(CommandFailure) -> ServerResponse {
+        let response = try await send(method, target, headers: headers, body: body)
+        if response.status >= 300 { throw failure(response, isWrite: method != .get) }
+        guard !target.hasPrefix("/kv/") || response.isFromNode else {
+            throw Endpoint.foreign(response, from: url, isWrite: method != .get)
         }
-        return answer
+        return response
     }
 
     /// Opens a stream of server-sent events.
@@ -101,17 +101,17 @@ struct Endpoint: Sendable {
         -> EventStream
     {
         let (address, transport) = try connections()
-        let answer: Transport.EventAnswer
-        do throws(Silence) {
-            answer = try await transport.events(
+        let response: Transport.EventResponse
+        do throws(TransportFailure) {
+            response = try await transport.events(
                 target, from: address, headers: Transport.headers(clusterID: clusterID), after: id,
                 heartbeatSeconds: heartbeatSeconds, within: timeout)
         } catch {
             throw failure(error, isWrite: false, expiry: await expiredCertificate(after: error))
         }
-        switch answer {
+        switch response {
         case .events(let events): return events
-        case .answer(let answer): throw failure(answer, isWrite: false)
+        case .response(let response): throw failure(response, isWrite: false)
         }
     }
 
@@ -132,10 +132,10 @@ struct Endpoint: Sendable {
     }
 
     func decode<Document: Decodable>(
-        _ type: Document.Type, from answer: ServerAnswer
+        _ type: Document.Type, from response: ServerResponse
     ) throws(CommandFailure) -> Document {
         do {
-            return try JSONDecoder().decode(type, from: Data(answer.body))
+            return try JSONDecoder().decode(type, from: Data(response.body))
         } catch {
             throw CommandFailure(
                 .error, "cannot parse the response from \(url); check that it is a kv server of a compatible version")

@@ -34,19 +34,19 @@ struct EndpointProbe: Sendable {
     private func probe(_ endpoint: Endpoint) async throws(CommandFailure) -> Endpoint {
         var headers = [("accept", "application/json")]
         if destination == .anyServer { headers.append((ServerHealth.probeHeader, "true")) }
-        let answer = try await endpoint.send(.get, "/health", headers: headers)
+        let response = try await endpoint.send(.get, "/health", headers: headers)
         let identity: ServerHealth
         do throws(CommandFailure) {
-            identity = try endpoint.decode(ServerHealth.self, from: answer)
+            identity = try endpoint.decode(ServerHealth.self, from: response)
         } catch {
             // Under a path such as /kv the probe reads a key, and a put would silently write the wrong key.
-            if endpoint.hasPath, answer.isOfNode, [200, 404].contains(answer.status) {
+            if endpoint.hasPath, response.isFromNode, [200, 404].contains(response.status) {
                 throw CommandFailure(
                     .error, "\(endpoint.url) is not the base URL of a kv server; remove the path from --url or KV_URL")
             }
             // A proxy may expose only some routes.
-            if !hasAlternatives, answer.status < 500, ProblemDocument(answer.body)?.code == nil { return endpoint }
-            throw endpoint.failure(answer, isWrite: false)
+            if !hasAlternatives, response.status < 500, ProblemDocument(response.body)?.code == nil { return endpoint }
+            throw endpoint.failure(response, isWrite: false)
         }
         if isGuess(endpoint), identity.controller != defaultController,
             try await !isInDefaultEmbeddedCluster(endpoint, identity)
@@ -55,7 +55,7 @@ struct EndpointProbe: Sendable {
         }
         guard let node = identity.node, destination != .node(node) else { return endpoint }
         guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
-        if answer.status != 200 || identity.isInMinority, hasAlternatives { await Race.pause(Self.notReadyDelay) }
+        if response.status != 200 || identity.isInMinority, hasAlternatives { await Race.pause(Self.notReadyDelay) }
         return endpoint
     }
 
@@ -67,9 +67,9 @@ struct EndpointProbe: Sendable {
             return false
         }
         let port: Endpoint = endpoint.sibling(at: url)
-        let answer: ServerAnswer = try await port.send(
+        let response: ServerResponse = try await port.send(
             .get, "/health", headers: [("accept", "application/json"), (ServerHealth.probeHeader, "true")])
-        return try port.decode(EmbeddedHealth.self, from: answer).controllerNodes != nil
+        return try port.decode(EmbeddedHealth.self, from: response).controllerNodes != nil
     }
 
     private struct EmbeddedHealth: Decodable {

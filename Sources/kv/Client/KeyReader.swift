@@ -24,9 +24,9 @@ struct KeyReader: Sendable {
     /// `nil` if the key does not exist.
     func get(_ key: String) async throws -> EntryDocument? {
         do {
-            let answer: ServerAnswer = try await client.request(
+            let response: ServerResponse = try await client.request(
                 .get, try target.target(key, [("node", node)]), headers: [("accept", "application/json")])
-            return try client.decode(EntryDocument.self, from: answer)
+            return try client.decode(EntryDocument.self, from: response)
         } catch let failure as CommandFailure where failure.code == .notFound {
             return nil
         }
@@ -35,11 +35,11 @@ struct KeyReader: Sendable {
     /// One page of a listing, which may be incomplete.
     func list(
         _ prefix: String?, cursor: String?, limit: Int = List.pageLength, _ options: [(String, String?)] = []
-    ) async throws -> (page: KeysDocument, answer: ServerAnswer) {
+    ) async throws -> (page: KeysDocument, response: ServerResponse) {
         let parameters: [(String, String?)] = [("prefix", prefix), ("limit", String(limit)), ("cursor", cursor)]
-        let answer: ServerAnswer = try await client.request(
+        let response: ServerResponse = try await client.request(
             .get, target.query("/keys", parameters + options + [("node", node)]))
-        return (try client.decode(KeysDocument.self, from: answer), answer)
+        return (try client.decode(KeysDocument.self, from: response), response)
     }
 
     /// Visits the pages of a listing until `body` returns `false`.

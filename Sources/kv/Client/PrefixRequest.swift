@@ -35,8 +35,8 @@ struct PrefixRequest {
         var cursor: String? = start.map(KeyReader.cursor)
         repeat {
             do throws(CommandFailure) {
-                let answer = try await client.request(method, target.query(path, parameters + [("cursor", cursor)]))
-                let page = try client.decode(CountDocument.self, from: answer)
+                let response = try await client.request(method, target.query(path, parameters + [("cursor", cursor)]))
+                let page = try client.decode(CountDocument.self, from: response)
                 total += Int(page.count)
                 cursor = page.nextCursor
             } catch {

@@ -21,9 +21,9 @@ struct Retry: Sendable {
     ///   - ask: one attempt; transient failures are retried.
     /// - Throws: permanent failures of `ask`, unchanged; after the timeout, the last failure with its own code and the
     ///   explanation; the errors of `pause`.
-    func run<Answer>(
-        explanation: (_ last: String) -> String, _ ask: () async throws -> Answer
-    ) async throws -> Answer {
+    func run<Response>(
+        explanation: (_ last: String) -> String, _ ask: () async throws -> Response
+    ) async throws -> Response {
         let deadline = now() + limit
         while true {
             do {
@@ -38,7 +38,7 @@ struct Retry: Sendable {
     }
 
     /// Like `run`, for long waits: prints each new reason to standard error.
-    func runReportingWaits<Answer>(_ ask: () async throws -> Answer) async throws -> Answer {
+    func runReportingWaits<Response>(_ ask: () async throws -> Response) async throws -> Response {
         var reported: String?
         return try await run {
             "timed out: \($0)"

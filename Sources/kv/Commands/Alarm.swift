@@ -47,8 +47,8 @@ struct AcknowledgeAlarm: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let answer = try await client.request(.post, "/alarm/acknowledge")
-        let names = try client.decode(AcknowledgedDocument.self, from: answer).acknowledged
+        let response = try await client.request(.post, "/alarm/acknowledge")
+        let names = try client.decode(AcknowledgedDocument.self, from: response).acknowledged
         Output.note(
             "replacing the replicas of \(names.joined(separator: ", ")); run `kv moves` to see the progress")
     }

@@ -58,7 +58,7 @@ struct BenchBackends: AsyncParsableCommand {
     @Flag(help: "Run for about a minute: two rounds, short cases and two value sizes.") var quick = false
 
     func run() async throws {
-        let runner = try BenchRunner(try plan(), try contenders(), folder: path)
+        let runner = try BenchRunner(try plan(), try contenders(), directory: path)
         if let warning = Build.warning { Output.note("warning: \(warning)") }
         let bar = ProgressBar()
         let report = try runner.run { progress in
@@ -94,16 +94,17 @@ struct BenchBackends: AsyncParsableCommand {
     }
 
     private func contenders() throws -> [BenchContender] {
-        let plugins = plugin.map { BenchContender(engine: BenchBackends.plugin($0), baseline: nil) }
+        let plugins = plugin.map { BenchContender(backend: BenchBackends.plugin($0), baseline: nil) }
         for library in plugin {
             try StoreLocation.requireMeasurable(
                 BenchBackends.plugin(library), options: [:], in: FileManager.default.temporaryDirectory.path)
         }
         return try plugins
             + (engines.map(BenchBackends.list) ?? CompareSelection.installed).flatMap { type in
-                let raw = noBaselines ? [] : Baselines.of(engine: type)
-                let engine = BenchContender(engine: try BackendRegistry.factory(type: type), baseline: raw.first?.name)
-                return [engine] + (checked ? raw : Array(raw.prefix(1)))
+                let raw = noBaselines ? [] : Baselines.of(backend: type)
+                let backend = BenchContender(
+                    backend: try BackendRegistry.factory(type: type), baseline: raw.first?.name)
+                return [backend] + (checked ? raw : Array(raw.prefix(1)))
             }
     }
 

@@ -45,7 +45,7 @@ struct BootstrapCluster: AsyncParsableCommand {
         var failures: [CommandFailure] = []
         for client in clients {
             do throws(CommandFailure) {
-                let response: ServerAnswer = try await client.request(
+                let response: ServerResponse = try await client.request(
                     .post, target.query("/bootstrap", [("from", from)]))
                 return try client.decode(BootstrapDocument.self, from: response)
             } catch {

@@ -18,7 +18,7 @@ struct CompactBackend: AsyncParsableCommand {
             """)
 
     /// How long a node may take to begin, and how long the controller may be unreachable.
-    private static let patience = Duration.seconds(40)
+    private static let retryTimeout = Duration.seconds(40)
 
     @OptionGroup var target: TargetOptions
     @Argument(help: "The node's name.") var name: String?
@@ -55,7 +55,7 @@ struct CompactBackend: AsyncParsableCommand {
         let bar = ProgressBar()
         defer { bar.end() }
         while true {
-            let change = try await Retry(for: Self.patience).run(
+            let change = try await Retry(for: Self.retryTimeout).run(
                 explanation: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
                 { try await Self.change(after: before, at: path, client) })
             if change.state == .running {

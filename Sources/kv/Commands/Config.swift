@@ -45,7 +45,7 @@ struct Config: AsyncParsableCommand {
             if let warnings { Output.note(warnings.description) }
             let name = options.path(overrides) ?? "the built-in configuration"
             Output.note("\(name) is valid: \(counted(configuration.nodes.count, "node"))")
-            configuration.policyOutlook.forEach(Output.note)
+            configuration.policySummaryLines.forEach(Output.note)
             Output.note("an existing cluster can have another policy, which `kv policy` shows")
             for (database, listeners) in RedisHints.databases(of: configuration) {
                 Output.note("Redis database '\(database)': \(counted(listeners.count, "listener"))")

@@ -39,15 +39,15 @@ struct ConvertBackend: AsyncParsableCommand {
     var fromPlugin: String?
 
     func run() async throws {
-        var target = try BackendPlace(to)
-        let (source, partitions) = try BackendPlace.existing(from)
+        var target = try BackendLocation(to)
+        let (source, partitions) = try BackendLocation.existing(from)
         target.level = source.level
         guard source.path != target.path else {
             throw ValidationError(
                 "--to and --from must be different directories, because the old data is kept until the copy is verified"
             )
         }
-        if access("\(target.path)/.kv", F_OK) != 0 { try DataFolder.requireOutsideOthers(target.path) }
+        if access("\(target.path)/.kv", F_OK) != 0 { try DataDirectory.requireOutsideOthers(target.path) }
         let options = try BackendOption.parse(option, plugin: plugin)
         let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {
             let summary = try convert(source, to: target, options: options, partitions: partitions)
@@ -74,7 +74,7 @@ struct ConvertBackend: AsyncParsableCommand {
     }
 
     private func convert(
-        _ source: BackendPlace, to target: BackendPlace, options: [String: OptionValue], partitions: Int
+        _ source: BackendLocation, to target: BackendLocation, options: [String: OptionValue], partitions: Int
     ) throws -> StorageConversion.Summary {
         var conversion = StorageConversion(
             from: try source.place(options: BackendOption.parse(fromOption, plugin: fromPlugin), flag: "--from-plugin"),
@@ -96,7 +96,7 @@ struct ConvertBackend: AsyncParsableCommand {
 }
 
 /// A backend type and a directory, as given in command arguments.
-struct BackendPlace {
+struct BackendLocation {
     var type: String
     /// An absolute path.
     var path: String
@@ -109,19 +109,19 @@ struct BackendPlace {
             case let path = String(text[text.index(after: colon)...]), !path.isEmpty
         else { throw ValidationError("'\(text)' is not of the form TYPE:DIR, such as lmdb:data/worker1") }
         type = String(text[..<colon])
-        self.path = BackendPlace.standard(path)
+        self.path = BackendLocation.standard(path)
         _ = try BackendRegistry.factory(type: type)
     }
 
     init(type: String, path: String) {
         self.type = type
-        self.path = BackendPlace.standard(path)
+        self.path = BackendLocation.standard(path)
     }
 
     /// A node's data directory, as described by its marker files.
-    static func existing(_ path: String) throws -> (place: BackendPlace, partitions: Int) {
+    static func existing(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
         let path = standard(path)
-        guard try !DataFolder.isBeingSetAside(path) else {
+        guard try !DataDirectory.isBeingSetAside(path) else {
             throw CommandFailure(
                 .error,
                 """
@@ -129,13 +129,13 @@ struct BackendPlace {
                 its new backend to complete the move, then use \(path)/.kv-old-...
                 """)
         }
-        guard let type = try DataFolder.occupant(of: path),
-            let partitions = try FolderMarker.partitions(of: DataFolder.backendPath(of: path))
+        guard let type = try DataDirectory.occupant(of: path),
+            let partitions = try FolderMarker.partitions(of: DataDirectory.backendPath(of: path))
         else {
             throw CommandFailure(.error, "\(path) is not a node's data directory")
         }
-        var place = BackendPlace(type: type, path: path)
-        place.level = try DataFolder.level(of: path)
+        var place = BackendLocation(type: type, path: path)
+        place.level = try DataDirectory.level(of: path)
         return (place, partitions)
     }
 
@@ -153,7 +153,7 @@ struct BackendPlace {
         }
         return StorageConversion.Place(path: path, type: type) { [type, path, level] partitions throws(StorageError) in
             var context = BackendContext(
-                path: try DataFolder.backendPath(of: path), partitions: partitions, options: options)
+                path: try DataDirectory.backendPath(of: path), partitions: partitions, options: options)
             context.level = level
             return try BackendRegistry.open(type: type, context)
         }
@@ -171,6 +171,6 @@ struct BackendPlace {
     private static func standard(_ path: String) -> String {
         // An empty path does not name a directory, not even the current one.
         guard !path.isEmpty else { return path }
-        return DataFolder.place(of: URL(filePath: path).standardizedFileURL.path)
+        return DataDirectory.place(of: URL(filePath: path).standardizedFileURL.path)
     }
 }

@@ -25,15 +25,15 @@ struct Drain: AsyncParsableCommand {
     }
 
     private func showPlan(_ path: String, _ client: CommandClient) async throws {
-        let answer: ServerAnswer
+        let response: ServerResponse
         do throws(CommandFailure) {
-            answer = try await client.request(.post, path + "?plan=true")
+            response = try await client.request(.post, path + "?plan=true")
         } catch {
             guard error.code == .outcomeUnknown else { throw error }
             // The request is a POST, but not a write.
             throw CommandFailure(.error, "the controller did not return a plan; nothing was changed, so you can retry")
         }
-        let plan = try client.decode(DrainPlanDocument.self, from: answer)
+        let plan = try client.decode(DrainPlanDocument.self, from: response)
         if let reason = plan.reason { throw CommandFailure(.error, "the drain would be rejected: \(reason)") }
         Output.line("draining \(name) would move \(counted(plan.partitions, "replica")), about \(plan.bytes) bytes")
         var table = Table("to", "replicas", "bytes", "bytes free")

@@ -27,10 +27,10 @@ struct Events: AsyncParsableCommand {
         var after: UInt64?
         repeat {
             let path = target.query("/events", [("after", after.map { String($0) }), ("limit", String(limit))])
-            let answer = try await client.request(.get, path)
-            let events = try client.decode(EventsDocument.self, from: answer).events
+            let response = try await client.request(.get, path)
+            let events = try client.decode(EventsDocument.self, from: response).events
             if output.output == .json {
-                if after == nil || !events.isEmpty { answer.printJSON() }
+                if after == nil || !events.isEmpty { response.printJSON() }
             } else {
                 for event in events {
                     Output.line(

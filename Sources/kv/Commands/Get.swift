@@ -21,20 +21,21 @@ struct Get: AsyncParsableCommand {
         let client = target.client(node: node)
         let format = output.output ?? .raw
         let accept = format == .json ? "application/json" : "application/octet-stream"
-        let answer = try await client.request(.get, path(of: key), headers: [("accept", accept)])
+        let response = try await client.request(.get, path(of: key), headers: [("accept", accept)])
         switch format {
-        case .json: answer.printJSON()
+        case .json: response.printJSON()
         case .raw:
             guard Output.isTerminal,
-                let rows = try await RedisView.rows(key: key, value: answer.body, read: { try await read($0, client) })
-            else { return Terminal.write(Output.value(answer.body)) }
+                let rows = try await RedisView.rows(
+                    key: key, value: response.body, read: { try await read($0, client) })
+            else { return Terminal.write(Output.value(response.body)) }
             Terminal.write(rows.flatMap { Output.row($0.map { Array($0.utf8) }) })
         case .table:
             var table = Table("key", "value", "version", "served by", "leader")
             table.add(
-                key, RedisView.line(key: key, value: answer.body) ?? String(decoding: answer.body, as: UTF8.self),
-                answer.header("etag").split(separator: "\"").joined(),
-                answer.header("kv-served-by"), answer.header("kv-leader"))
+                key, RedisView.line(key: key, value: response.body) ?? String(decoding: response.body, as: UTF8.self),
+                response.header("etag").split(separator: "\"").joined(),
+                response.header("kv-served-by"), response.header("kv-leader"))
             table.print()
         }
     }

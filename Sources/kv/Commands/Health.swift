@@ -34,9 +34,9 @@ struct Health: AsyncParsableCommand {
     }
 
     private static func check(_ endpoint: Endpoint, _ path: String) async throws {
-        let answer = try await endpoint.send(.get, path)
-        guard answer.status == 200 else {
-            let reason = ProblemDocument(answer.body)?.summary ?? "status \(answer.status)"
+        let response = try await endpoint.send(.get, path)
+        guard response.status == 200 else {
+            let reason = ProblemDocument(response.body)?.summary ?? "status \(response.status)"
             throw CommandFailure(.error, "\(endpoint.url) is not ready: \(reason)")
         }
     }

@@ -71,7 +71,7 @@ struct Import: AsyncParsableCommand {
         if records.isRaw {
             try await Importer.run(&source, writer, report)
         } else {
-            var screened: RedisRecordScreen = RedisRecordScreen(source, reader, report, overwrites: overwrite)
+            var screened: RedisImportGuard = RedisImportGuard(source, reader, report, overwrites: overwrite)
             try await Importer.run(&screened, writer, report)
             for database in screened.deferred { try await database.write(reader, writer, report) }
             source = screened.source

@@ -27,9 +27,9 @@ struct Increment: AsyncParsableCommand {
         let client: CommandClient = reader.client
         if !records.isRaw { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
-        let answer = try await client.request(
+        let response = try await client.request(
             .post, try target.target(key, suffix: "/increment"), headers: [("content-type", "application/json")],
             body: Array("{\"by\":\(by)\(expiry)}".utf8))
-        try client.printWritten(answer, output.output ?? .raw) { $0.value ?? "" }
+        try client.printWritten(response, output.output ?? .raw) { $0.value ?? "" }
     }
 }

@@ -85,19 +85,20 @@ struct Invite: AsyncParsableCommand {
         let besideCA = ProcessInfo.processInfo.environment["KV_CA"].map {
             URL(fileURLWithPath: $0).deletingLastPathComponent().path
         }
-        let folder = SecurityFolder(path: securityDir ?? cluster?.securityFolder ?? besideCA ?? ".")
-        guard folder.has("ca.key") else {
+        let directory = SecurityDirectory(path: securityDir ?? cluster?.securityDirectory ?? besideCA ?? ".")
+        guard directory.has("ca.key") else {
             throw CommandFailure(
                 .error,
                 """
-                cannot issue a certificate: \(folder.path) has no ca.key; run this command where `kv security init` \
+                cannot issue a certificate: \(directory.path) has no ca.key; run this command where `kv security init` \
                 ran, or set --security-dir
                 """)
         }
-        try folder.checkAuthority()
-        try folder.invite(
+        try directory.checkAuthority()
+        try directory.invite(
             .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
         return try .init(
-            ca: folder.read("ca.crt"), certificate: folder.read("\(name).crt"), key: folder.read("\(name).key"))
+            ca: directory.read("ca.crt"), certificate: directory.read("\(name).crt"), key: directory.read("\(name).key")
+        )
     }
 }

@@ -41,13 +41,13 @@ struct List: AsyncParsableCommand {
         var incomplete: Set<Int> = []
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
-            let (stored, answer) = try await reader.list(
+            let (stored, response) = try await reader.list(
                 prefix, cursor: cursor, limit: min(left, List.pageLength),
                 [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
                 records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
             switch output.output ?? .raw {
-            case .json: if page.keys.count == stored.keys.count { answer.printJSON() } else { try printJSON(page) }
+            case .json: if page.keys.count == stored.keys.count { response.printJSON() } else { try printJSON(page) }
             case .raw: printRaw(page)
             case .table:
                 for entry in page.keys {

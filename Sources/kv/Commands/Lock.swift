@@ -86,7 +86,7 @@ struct Lock: AsyncParsableCommand {
         switch await lock.release() {
         case .released: break
         case .notOwner: if isCurrent { throw lock.notOwnerError }
-        case .failed(let error): Terminal.complain("cannot release the lock, so it will expire: \(error.message)")
+        case .failed(let error): Terminal.printError("cannot release the lock, so it will expire: \(error.message)")
         }
         return try result.get()
     }

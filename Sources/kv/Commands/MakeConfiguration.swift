@@ -93,7 +93,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         if isVolatile {
             Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
         }
-        cluster.policyOutlook.forEach(Output.note)
+        cluster.policySummaryLines.forEach(Output.note)
         Output.note("Created \(file). \(next(cluster))")
     }
 

@@ -14,10 +14,10 @@ struct Map: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let answer = try await client.request(.get, target.query("/map", [("key", key)]))
-        if output.output == .json { return answer.printJSON() }
+        let response = try await client.request(.get, target.query("/map", [("key", key)]))
+        if output.output == .json { return response.printJSON() }
         if key != nil {
-            let map = try client.decode(KeyMapDocument.self, from: answer)
+            let map = try client.decode(KeyMapDocument.self, from: response)
             Output.line(
                 "slot \(map.slot), partition \(map.partition), epoch \(map.epoch), leader \(map.leader ?? "none")")
             var table = Table("node", "address", "role")
@@ -27,7 +27,7 @@ struct Map: AsyncParsableCommand {
             }
             return table.print()
         }
-        let map = try client.decode(MapDocument.self, from: answer)
+        let map = try client.decode(MapDocument.self, from: response)
         var table = Table("partition", "epoch", "leader", "replicas", "moving from")
         for partition in map.partitions {
             table.add(

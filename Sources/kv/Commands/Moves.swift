@@ -15,9 +15,9 @@ struct Moves: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let answer = try await client.request(.get, "/partitions")
-        if output.output == .json { return answer.printJSON() }
-        let document = try client.decode(PartitionsDocument.self, from: answer)
+        let response = try await client.request(.get, "/partitions")
+        if output.output == .json { return response.printJSON() }
+        let document = try client.decode(PartitionsDocument.self, from: response)
         for work in document.work { Output.line(Moves.line(work)) }
         if let waiting = try await client.document("/health", as: HealthDocument.self).waitingForSpace {
             Output.line(Terminal.printable(waiting.text("must wait")))

@@ -38,11 +38,11 @@ struct Policy: AsyncParsableCommand {
 
     func run() async throws {
         let client: CommandClient = target.controller()
-        let answer: ServerAnswer = try await client.request(.get, "/policy")
-        guard isChange else { return try show(answer, client) }
-        let current: PolicyDocument = try client.decode(PolicyDocument.self, from: answer)
+        let response: ServerResponse = try await client.request(.get, "/policy")
+        guard isChange else { return try show(response, client) }
+        let current: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
         let wanted: ReplicationPolicy = try wanted(after: current)
-        let plan: ServerAnswer? = try await plan(for: wanted, client)
+        let plan: ServerResponse? = try await plan(for: wanted, client)
         if dryRun, output.output == .json, let plan { return plan.printJSON() }
         let document: PolicyPlanDocument? = try plan.map { try client.decode(PolicyPlanDocument.self, from: $0) }
         let lines: [String] =
@@ -69,7 +69,7 @@ struct Policy: AsyncParsableCommand {
     }
 
     /// `nil` if the controller is older than 0.4.0, so that the policy can still be changed during an upgrade.
-    private func plan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerAnswer? {
+    private func plan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerResponse? {
         let path: String =
             "/policy/plan?replicas=\(policy.replicas)&write_quorum=\(policy.write)&read_quorum=\(policy.read)"
         do {
@@ -112,14 +112,14 @@ struct Policy: AsyncParsableCommand {
         }
     }
 
-    private func show(_ answer: ServerAnswer, _ client: CommandClient) throws {
-        let policy: PolicyDocument = try client.decode(PolicyDocument.self, from: answer)
+    private func show(_ response: ServerResponse, _ client: CommandClient) throws {
+        let policy: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
         let quorum = Quorum(write: policy.writeQuorum, read: policy.readQuorum)
         if quorum.needsEveryReplica(of: max(1, min(policy.replicas, policy.nodes))) {
             Output.note("warning: \(Quorum.noFailureWarning)")
         }
         if let unapplied = policy.unapplied { Output.note("warning: \(Terminal.printable(unapplied))") }
-        if output.output == .json { return answer.printJSON() }
+        if output.output == .json { return response.printJSON() }
         Output.line(policy.text)
         if policy.nodes < policy.replicas {
             Output.line(

@@ -62,18 +62,18 @@ struct Put: AsyncParsableCommand {
         if keepTTL {
             body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)
         }
-        let answer = try await client.request(.put, path, headers: headers, body: body)
-        try client.printWritten(answer, output.output ?? .raw) { $0.version }
+        let response = try await client.request(.put, path, headers: headers, body: body)
+        try client.printWritten(response, output.output ?? .raw) { $0.version }
     }
 }
 
 extension CommandClient {
     /// Prints the result of a write.
     func printWritten(
-        _ answer: ServerAnswer, _ format: OutputFormat, raw: (WrittenDocument) -> String
+        _ response: ServerResponse, _ format: OutputFormat, raw: (WriteResultDocument) -> String
     ) throws(CommandFailure) {
-        if format == .json { return answer.printJSON() }
-        let written = try decode(WrittenDocument.self, from: answer)
+        if format == .json { return response.printJSON() }
+        let written = try decode(WriteResultDocument.self, from: response)
         if format == .raw { return Output.line(raw(written)) }
         var table = Table("key", "version", "acks", "required")
         table.add(written.key, written.version, String(written.acks), String(written.required))

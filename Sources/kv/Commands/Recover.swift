@@ -59,14 +59,14 @@ struct Recover: AsyncParsableCommand {
         let parameters: [(String, String?)] =
             [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
             + (lists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
-        let answer: ServerAnswer
+        let response: ServerResponse
         do throws(CommandFailure) {
-            answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
+            response = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
         } catch {
-            throw target.aim(error)
+            throw target.addingURL(error)
         }
-        if output.output == .json { return answer.printJSON() }
-        let document = try client.decode(RecoveryDocument.self, from: answer)
+        if output.output == .json { return response.printJSON() }
+        let document = try client.decode(RecoveryDocument.self, from: response)
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
             let state: String? = node.empty == true ? "running without data" : Recover.words[node.state.rawValue]
@@ -150,7 +150,7 @@ struct Recover: AsyncParsableCommand {
         if let remark = advice(document).remarkOnNumbers { lines.append(remark) }
         return lines + [
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster",
-            "to apply this plan: \(target.aim(advice(document).applyCommand))",
+            "to apply this plan: \(target.addingURL(advice(document).applyCommand))",
         ]
     }
 }

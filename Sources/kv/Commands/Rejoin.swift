@@ -50,9 +50,9 @@ struct Rejoin: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let directory = ExistingDirectory(path: DataFolder.place(of: dataDir))
+        let directory = ExistingDirectory(path: DataDirectory.place(of: dataDir))
         try directory.check()
-        if asNew, try directory.hasData() { try await requireOutsider(directory) }
+        if asNew, try directory.hasData() { try await requireNonMember(directory) }
         let isNew: Bool = !FileManager.default.fileExists(atPath: directory.path)
         if let aside = try directory.mark(peers: addresses, movingDataAside: asNew) {
             Output.note("moved the data of \(name) to \(aside); delete it once nothing is missing")
@@ -64,7 +64,7 @@ struct Rejoin: AsyncParsableCommand {
     }
 
     /// The command may be mistyped, or pasted again after the node has rejoined.
-    private func requireOutsider(_ directory: ExistingDirectory) async throws {
+    private func requireNonMember(_ directory: ExistingDirectory) async throws {
         if name == "controller" {
             guard try directory.hasJournal() else { return }
             throw CommandFailure(

@@ -23,30 +23,30 @@ extension Security {
         @Flag(help: "Remove all CAs but the newest from ca.crt.") var finish = false
 
         func run() async throws {
-            let (cluster, folder) = try place.load()
+            let (cluster, directory) = try place.load()
             guard finish else {
-                try folder.addAuthority(cluster: cluster.name)
+                try directory.addAuthority(cluster: cluster.name)
                 return Output.note(
                     """
-                    added a new CA to \(folder.path)/ca.crt. Copy this file to every machine and every client, and \
+                    added a new CA to \(directory.path)/ca.crt. Copy this file to every machine and every client, and \
                     only then run `kv security init --renew`
                     """)
             }
-            try folder.removeOldAuthorities(members: try folder.processes(of: cluster).map(\.name))
+            try directory.removeOldAuthorities(members: try directory.processes(of: cluster).map(\.name))
             Output.note(
-                "\(folder.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
+                "\(directory.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
         }
     }
 }
 
-extension SecurityFolder {
+extension SecurityDirectory {
     /// Warns if the CA expires before a new certificate would.
     /// - Throws: if it has expired, because no process would accept the certificate.
     func checkAuthority() throws {
         let (end, now) = (try authorityEnd(), Date())
         let (day, advice) = (end.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")
         guard end > now else { throw CommandFailure(.error, "the CA in \(path)/ca.crt expired on \(day); \(advice)") }
-        guard end < now + SecurityFolder.certificateLifetime else { return }
+        guard end < now + SecurityDirectory.certificateLifetime else { return }
         Output.note("warning: the CA expires on \(day), and all its certificates with it; \(advice)")
     }
 }

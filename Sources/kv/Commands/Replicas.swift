@@ -14,9 +14,9 @@ struct Replicas: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.client()
-        let answer = try await client.request(.get, target.query("/replicas", [("key", key)]))
-        if output.output == .json { return answer.printJSON() }
-        let document = try client.decode(ReplicasDocument.self, from: answer)
+        let response = try await client.request(.get, target.query("/replicas", [("key", key)]))
+        if output.output == .json { return response.printJSON() }
+        let document = try client.decode(ReplicasDocument.self, from: response)
         var table = Table("node", "role", "state", "agrees", "version", "size", "hash")
         for replica in document.replicas {
             table.add(

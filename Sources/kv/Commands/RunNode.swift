@@ -143,7 +143,7 @@ struct RunNode: AsyncParsableCommand {
 
     /// See `NodeLaunch.arguments`. The paths are absolute, because an operator may run them in any directory.
     private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
-        let directory: [String] = ["--data-dir", DataFolder.place(of: node.backend.path)]
+        let directory: [String] = ["--data-dir", DataDirectory.place(of: node.backend.path)]
         if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }
         let file: [String] =
             server.configuration.path(overrides).map { ["--config", URL(fileURLWithPath: $0).path] } ?? []

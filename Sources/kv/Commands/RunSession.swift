@@ -75,7 +75,7 @@ struct RunSession: AsyncParsableCommand {
 
     private func close(_ session: StoreSession) async {
         guard let error = await session.close() else { return }
-        Terminal.complain("cannot delete the session's keys, so they will expire: \(error.message)")
+        Terminal.printError("cannot delete the session's keys, so they will expire: \(error.message)")
     }
 
     private func pairs() throws -> [(String, [UInt8])] {

@@ -68,7 +68,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         let output = try SnapshotOutput(file, replacing: force)
         let end: SnapshotEnd
         do {
-            end = if let folder { try saveFolder(folder, to: output) } else { try await save(to: output) }
+            end = if let folder { try saveDirectory(folder, to: output) } else { try await save(to: output) }
             try output.finish()
         } catch {
             output.abandon()
@@ -86,8 +86,8 @@ struct SaveSnapshot: AsyncParsableCommand {
             """)
     }
 
-    private func saveFolder(_ path: String, to output: SnapshotOutput) throws -> SnapshotEnd {
-        let (place, partitions) = try BackendPlace.existing(path)
+    private func saveDirectory(_ path: String, to output: SnapshotOutput) throws -> SnapshotEnd {
+        let (place, partitions) = try BackendLocation.existing(path)
         let head = SnapshotHead(source: .folder, name: place.path, createdAt: WallClock.milliseconds())
         var writer = try SnapshotWriter(head, write: output.write)
         let bar = ProgressBar()

@@ -27,9 +27,9 @@ struct Security: AsyncParsableCommand {
     struct Place: ParsableArguments {
         @OptionGroup var source: ConfigurationOptions
 
-        func load() throws -> (cluster: ClusterConfiguration, folder: SecurityFolder) {
+        func load() throws -> (cluster: ClusterConfiguration, directory: SecurityDirectory) {
             let cluster = try source.load(source.overrides())
-            guard let path = cluster.securityFolder else {
+            guard let path = cluster.securityDirectory else {
                 throw CommandFailure(
                     .error,
                     """
@@ -38,7 +38,7 @@ struct Security: AsyncParsableCommand {
                     """
                 )
             }
-            return (cluster, SecurityFolder(path: URL(fileURLWithPath: path).path))
+            return (cluster, SecurityDirectory(path: URL(fileURLWithPath: path).path))
         }
     }
 
@@ -52,15 +52,15 @@ struct Security: AsyncParsableCommand {
         @Flag(help: "Renew all process certificates, for example after host names change.") var renew = false
 
         func run() async throws {
-            let (cluster, folder) = try place.load()
-            try folder.create()
-            try folder.makeAuthority(cluster: cluster.name)
-            try folder.checkAuthority()
-            for process in try folder.processes(of: cluster) {
-                let file = "\(folder.path)/\(process.name).crt"
-                if try folder.makeCertificate(process, anew: renew) {
+            let (cluster, directory) = try place.load()
+            try directory.create()
+            try directory.makeAuthority(cluster: cluster.name)
+            try directory.checkAuthority()
+            for process in try directory.processes(of: cluster) {
+                let file = "\(directory.path)/\(process.name).crt"
+                if try directory.makeCertificate(process, renewing: renew) {
                     Output.note("created \(file)")
-                } else if case let missing = try folder.missingHosts(of: process), !missing.isEmpty {
+                } else if case let missing = try directory.missingHosts(of: process), !missing.isEmpty {
                     // The certificate is kept, because it may come from another issuer or have names that the operator
                     // still needs.
                     Output.note(
@@ -68,18 +68,18 @@ struct Security: AsyncParsableCommand {
                             + "connect there; repeat this command with --renew")
                 }
             }
-            if !folder.has("tokens.json") {
+            if !directory.has("tokens.json") {
                 let token = AccessToken(name: "admin")
-                try folder.write(token.text + "\n", to: "admin.token")
-                try TokenFile([.init(token, name: "admin", rights: .admin, prefix: nil)]).write(to: folder.tokens)
-                Output.note("created \(folder.path)/admin.token with admin permissions")
+                try directory.write(token.text + "\n", to: "admin.token")
+                try TokenFile([.init(token, name: "admin", rights: .admin, prefix: nil)]).write(to: directory.tokens)
+                Output.note("created \(directory.path)/admin.token with admin permissions")
             }
             Output.note(
                 """
-                \(folder.path) is ready. Configure clients with:
+                \(directory.path) is ready. Configure clients with:
                   export KV_URL=\(cluster.consoleURLs.joined(separator: ",")) \
-                KV_CA=\(Wording.shellWord("\(folder.path)/ca.crt")) \
-                KV_TOKEN=$(cat \(Wording.shellWord("\(folder.path)/admin.token")))
+                KV_CA=\(Wording.shellWord("\(directory.path)/ca.crt")) \
+                KV_TOKEN=$(cat \(Wording.shellWord("\(directory.path)/admin.token")))
                 Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes. Keep \
                 ca.key off these machines.
                 """)
@@ -167,7 +167,7 @@ struct Security: AsyncParsableCommand {
     }
 }
 
-extension SecurityFolder {
+extension SecurityDirectory {
     /// The configured and the invited processes.
     func processes(of cluster: ClusterConfiguration) throws -> [Member] {
         cluster.securityMembers + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
@@ -176,10 +176,10 @@ extension SecurityFolder {
 
 extension ClusterConfiguration {
     /// All processes, with the host names at which they are reached.
-    fileprivate var securityMembers: [SecurityFolder.Member] {
-        func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityFolder.Member {
+    fileprivate var securityMembers: [SecurityDirectory.Member] {
+        func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityDirectory.Member {
             let own = addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }
-            return SecurityFolder.Member(name: name, hosts: own + ["localhost", "127.0.0.1", "::1"] + hosts)
+            return SecurityDirectory.Member(name: name, hosts: own + ["localhost", "127.0.0.1", "::1"] + hosts)
         }
         let separate = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
         return separate

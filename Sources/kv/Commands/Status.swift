@@ -35,18 +35,20 @@ struct Status: AsyncParsableCommand {
     func run() async throws {
         let client = target.controller()
         guard let wait else { return try await show(health(client), client) }
-        let answer = try await Retry(for: .milliseconds(wait.milliseconds)).run(
+        let response = try await Retry(for: .milliseconds(wait.milliseconds)).run(
             explanation: { "\($0) (waited \(wait))" },
             {
-                let answer = try await client.request(.get, "/health")
-                let health = try client.decode(HealthDocument.self, from: answer)
-                if let lack = health.lack { throw CommandFailure(.error, lack, isTransient: true) }
-                return answer
+                let response = try await client.request(.get, "/health")
+                let health = try client.decode(HealthDocument.self, from: response)
+                if let unhealthyReason = health.unhealthyReason {
+                    throw CommandFailure(.error, unhealthyReason, isTransient: true)
+                }
+                return response
             })
-        try await show(answer, client)
+        try await show(response, client)
     }
 
-    private func health(_ client: CommandClient) async throws(CommandFailure) -> ServerAnswer {
+    private func health(_ client: CommandClient) async throws(CommandFailure) -> ServerResponse {
         do { return try await client.request(.get, "/health") } catch {
             guard error.isTransient else { throw error }
             var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
@@ -60,15 +62,15 @@ struct Status: AsyncParsableCommand {
         }
     }
 
-    private func show(_ answer: ServerAnswer, _ client: CommandClient) async throws {
-        if output.output == .json, !probe { return answer.printJSON() }
-        let health = try client.decode(HealthDocument.self, from: answer)
+    private func show(_ response: ServerResponse, _ client: CommandClient) async throws {
+        if output.output == .json, !probe { return response.printJSON() }
+        let health = try client.decode(HealthDocument.self, from: response)
         let nodes = try await client.document("/nodes", as: NodesDocument.self)
         if output.output != .json { print(health, nodes) }
         guard probe else { return }
         let report: ProbeReport = try await runProbe(nodes, client)
         if output.output == .json {
-            Terminal.write(Output.json(try report.json(in: answer.body)))
+            Terminal.write(Output.json(try report.json(in: response.body)))
         } else {
             report.print()
         }
@@ -126,15 +128,15 @@ struct Nodes: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let answer = try await client.request(.get, "/nodes")
-        if output.output == .json { return answer.printJSON() }
-        try client.decode(NodesDocument.self, from: answer).table.print()
+        let response = try await client.request(.get, "/nodes")
+        if output.output == .json { return response.printJSON() }
+        try client.decode(NodesDocument.self, from: response).table.print()
     }
 }
 
 extension HealthDocument {
     /// Why it is not yet safe to stop another node; `nil` if it is safe.
-    fileprivate var lack: String? {
+    fileprivate var unhealthyReason: String? {
         if verdict != "ok" { return "the cluster is \(verdict): \(Output.clauses(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {
@@ -158,10 +160,10 @@ extension NodeDocument {
 
     /// The last report of a node that is down would suggest that the cluster can still use that data. A controller that
     /// has just started counts a node as up before its first report, when zeros would look like lost data.
-    fileprivate var hasCurrentFigures: Bool { state != .down && (state != .up || lastHeartbeatMsAgo != nil) }
+    fileprivate var hasCurrentMetrics: Bool { state != .down && (state != .up || lastHeartbeatMsAgo != nil) }
 
     fileprivate func text(ofSize bytes: UInt64?) -> String {
-        guard let bytes, hasCurrentFigures else { return "-" }
+        guard let bytes, hasCurrentMetrics else { return "-" }
         return bytes < 1_024 ? "\(bytes) B" : BenchFormat.bytes(Double(min(bytes, 1 << 62)))
     }
 }
@@ -175,7 +177,7 @@ extension NodesDocument {
             let isDrained = node.state == .draining && node.replicas == 0
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                node.hasCurrentFigures ? BenchFormat.thousands(Int64(clamping: node.keys)) : "-",
+                node.hasCurrentMetrics ? BenchFormat.thousands(Int64(clamping: node.keys)) : "-",
                 node.text(ofSize: node.bytesOnDisk), node.text(ofSize: node.bytesReserved),
                 String(node.replicas), String(node.leading),
                 node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "-",

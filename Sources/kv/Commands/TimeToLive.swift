@@ -48,14 +48,14 @@ struct TimeToLive: AsyncParsableCommand {
         let path = target.query("/ttl/\(key.percentEncoded)", [("timeout", String(target.timeout)), ("node", node)])
         var headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         if duration != nil { headers.append(("content-type", "application/json")) }
-        let answer = try await client.request(
+        let response = try await client.request(
             duration != nil ? .put : remove ? .delete : .get, path, headers: headers,
             body: duration.map { Array("{\"ttl\":\($0.seconds)}".utf8) })
-        let document = try client.decode(TTLDocument.self, from: answer)
+        let document = try client.decode(TTLDocument.self, from: response)
         let seconds = document.ttl.map { String(Int64(exactly: $0.rounded(.up)) ?? .max) } ?? "none"
         switch output.output ?? .raw {
         case .raw: Output.line(seconds)
-        case .json: answer.printJSON()
+        case .json: response.printJSON()
         case .table:
             var table = Table("key", "ttl", "version")
             table.add(document.key, seconds, document.version)

@@ -84,11 +84,11 @@ struct Transact: AsyncParsableCommand {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
         if !records.isRaw { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
-        let answer = try await client.request(
+        let response = try await client.request(
             .post, target.query("/txn", [("timeout", String(target.timeout))]),
             headers: [("content-type", "application/json")], body: body)
-        let transacted = try client.decode(TransactedDocument.self, from: answer)
-        show(transacted, answer)
+        let transacted = try client.decode(TransactionResultDocument.self, from: response)
+        show(transacted, response)
         guard transacted.committed else {
             let suffix = transacted.results.isEmpty ? "" : "; the else branch was applied"
             throw CommandFailure(.preconditionFailed, "a comparison failed" + suffix)
@@ -104,9 +104,9 @@ struct Transact: AsyncParsableCommand {
         }
     }
 
-    private func show(_ transacted: TransactedDocument, _ answer: ServerAnswer) {
+    private func show(_ transacted: TransactionResultDocument, _ response: ServerResponse) {
         switch output.output ?? .raw {
-        case .json: answer.printJSON()
+        case .json: response.printJSON()
         case .raw:
             for result in transacted.results {
                 let value = Output.field(Transact.bytes(of: result), of: result.key)

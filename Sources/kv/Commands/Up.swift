@@ -36,7 +36,7 @@ struct Up: AsyncParsableCommand {
         try await Up.requireFreePorts(of: cluster)
         let origin: String = path.map { "from \($0)" } ?? "built-in configuration"
         Output.note("cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \(origin)")
-        for line in FolderReport.lines(of: cluster) { Output.note(Terminal.printable(line)) }
+        for line in DirectoryReport.lines(of: cluster) { Output.note(Terminal.printable(line)) }
         let supervisor = try ClusterSupervisor(
             cluster: cluster, configurationPath: path, executable: try Up.executable(), restarts: !noRestart)
         let quiet = Logger(label: "kv") { _ in SwiftLogNoOpLogHandler() }

@@ -24,9 +24,9 @@ struct Upgrade: AsyncParsableCommand {
 
         func run() async throws {
             let client = target.controller()
-            let answer = try await client.request(.get, "/upgrade")
-            if output.output == .json { return answer.printJSON() }
-            let upgrade = try client.decode(UpgradeDocument.self, from: answer)
+            let response = try await client.request(.get, "/upgrade")
+            if output.output == .json { return response.printJSON() }
+            let upgrade = try client.decode(UpgradeDocument.self, from: response)
             Output.line("the cluster level is \(upgrade.level); this release supports level \(upgrade.newest)")
             if upgrade.finished {
                 Output.line("no upgrade is in progress")
@@ -112,8 +112,8 @@ struct Upgrade: AsyncParsableCommand {
 
         func run() async throws {
             let client = target.controller()
-            let answer = try await client.request(.post, "/upgrade/finish")
-            let level = try client.decode(UpgradeDocument.self, from: answer).level
+            let response = try await client.request(.post, "/upgrade/finish")
+            let level = try client.decode(UpgradeDocument.self, from: response).level
             Output.note("the upgrade is finished: the cluster level is \(level)")
         }
     }

@@ -58,10 +58,10 @@ struct VerifyBackend: AsyncParsableCommand {
     func run() async throws {
         let (factory, parsed) = try backend()
         try VerifyBackend.check(parsed, for: factory)
-        let folder = try VerifyBackend.newFolder(below: path)
-        defer { VerifyBackend.remove(folder) }
+        let directory = try VerifyBackend.newDirectory(below: path)
+        defer { VerifyBackend.remove(directory) }
         var suite = ConformanceSuite(
-            factory, options: parsed, temporaryFolder: folder, seed: seed, worker: .thisProgram, isLong: long)
+            factory, options: parsed, temporaryFolder: directory, seed: seed, worker: .thisProgram, isLong: long)
         if Terminal.Stream.error.isTerminal {
             suite.progress = { Output.note("         … \($0)") }
         }
@@ -132,22 +132,22 @@ struct VerifyBackend: AsyncParsableCommand {
         guard rejected.isEmpty else { throw ValidationError(rejected.map(\.message).joined(separator: "; ")) }
     }
 
-    private static func newFolder(below path: String) throws -> String {
-        let folder = URL(fileURLWithPath: path).appendingPathComponent("verify-\(UUID().uuidString)").path
+    private static func newDirectory(below path: String) throws -> String {
+        let directory = URL(fileURLWithPath: path).appendingPathComponent("verify-\(UUID().uuidString)").path
         do {
             try FileManager.default.createDirectory(
-                atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+                atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
             throw CommandFailure(.error, "cannot create a directory in \(path): \(error.reason)")
         }
-        return folder
+        return directory
     }
 
-    private static func remove(_ folder: String) {
+    private static func remove(_ directory: String) {
         do {
-            try FileManager.default.removeItem(atPath: folder)
+            try FileManager.default.removeItem(atPath: directory)
         } catch {
-            Terminal.complain("cannot remove \(folder): \(error.reason)")
+            Terminal.printError("cannot remove \(directory): \(error.reason)")
         }
     }
 }

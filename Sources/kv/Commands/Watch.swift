@@ -69,7 +69,7 @@ struct Watch: AsyncParsableCommand {
         let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
         let path = target.query(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
-        var watching = Watching(
+        var watching = WatchState(
             left: count ?? .max, format: output.output ?? .raw,
             hidesInternal: key == nil && records.hides(under: prefix))
         if initial { watching.initial = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
@@ -95,7 +95,7 @@ struct Watch: AsyncParsableCommand {
 }
 
 /// The state of a running watch: its position and its output so far.
-private struct Watching {
+private struct WatchState {
     var left: Int
     let format: OutputFormat
     let hidesInternal: Bool
@@ -136,7 +136,7 @@ private struct Watching {
     }
 
     mutating func interrupted(_ why: String) {
-        if !isInterrupted { Terminal.complain(why + "; reconnecting") }
+        if !isInterrupted { Terminal.printError(why + "; reconnecting") }
         isInterrupted = true
     }
 
@@ -162,7 +162,7 @@ private struct Watching {
             return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + rest))
         }
         guard let change else {
-            return Terminal.complain("cannot parse a change event; check that the server version is compatible")
+            return Terminal.printError("cannot parse a change event; check that the server version is compatible")
         }
         let value = change.value.map { Output.field($0, of: change.key) }
         let fields: [[UInt8]?] = [Array(event.name.utf8), Array(change.key.utf8), value]

@@ -65,7 +65,7 @@ struct CompareRunner: Sendable {
                 continue
             }
             let outcome = try await run(.measure(.probe), index, in: workspace) { _ in }
-            if outcome.figures == nil { throw failure(index, outcome) }
+            if outcome.metrics == nil { throw failure(index, outcome) }
         }
         return rows
     }
@@ -115,8 +115,8 @@ struct CompareRunner: Sendable {
                     let outcome = try await run(.measure(step), index, in: workspace) { share in
                         progress.show(backends[index].name, share: (done + share) / total)
                     }
-                    if let figures = outcome.figures {
-                        rows[index].add(figures)
+                    if let metrics = outcome.metrics {
+                        rows[index].add(metrics)
                     } else if rows[index].durability.isEstablished {
                         throw failure(index, outcome)
                     } else {
@@ -170,12 +170,12 @@ struct CompareRunner: Sendable {
 
     /// The result of a child. It is valid only if the child also exited cleanly.
     private struct Outcome {
-        let ending: ChildProcess.Ending
+        let ending: ChildProcess.Termination
         let result: CompareWorker.Message?
         let lastLine: String?
 
-        var figures: CompareFigures? {
-            if ending == .status(0), case .finished(let figures) = result { figures } else { nil }
+        var metrics: CompareMetrics? {
+            if ending == .status(0), case .finished(let metrics) = result { metrics } else { nil }
         }
 
         var durability: CompareDurability? {

@@ -25,7 +25,7 @@ enum CompareWorker {
 
     enum Message: Codable {
         case progress(Double)
-        case finished(CompareFigures)
+        case finished(CompareMetrics)
         case checked(CompareDurability)
         case inspected(secrets: Set<String>)
         case failed(String)
@@ -91,7 +91,7 @@ enum CompareWorker {
         do {
             Terminal.print("\n" + prefix + String(decoding: try JSONEncoder().encode(message), as: UTF8.self))
         } catch {
-            Terminal.complain("cannot encode a result: \(error)")
+            Terminal.printError("cannot encode a result: \(error)")
         }
     }
 }

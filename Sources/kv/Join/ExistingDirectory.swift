@@ -9,7 +9,7 @@ struct ExistingDirectory {
     /// The absolute path.
     let path: String
 
-    func hasData() throws -> Bool { try DataFolder.occupant(of: path) != nil || DataFolder.isBeingSetAside(path) }
+    func hasData() throws -> Bool { try DataDirectory.occupant(of: path) != nil || DataDirectory.isBeingSetAside(path) }
 
     /// Only nodes write a journal.
     func hasJournal() throws -> Bool {
@@ -21,8 +21,8 @@ struct ExistingDirectory {
     /// Checks that the directory can be used, without changing it.
     /// - Throws: if a process is using the directory, or if it holds anything other than a node's data.
     func check() throws {
-        guard try !hasData() else { return try DataFolder.claim(path).release() }
-        try DataFolder.requireOutsideOthers(path)
+        guard try !hasData() else { return try DataDirectory.claim(path).release() }
+        try DataDirectory.requireOutsideOthers(path)
         guard FileManager.default.fileExists(atPath: path) else { return }
         let others: [String] = try FileManager.default.contentsOfDirectory(atPath: path).filter {
             $0 != "lost+found" && !$0.hasPrefix(".kv")
@@ -40,10 +40,12 @@ struct ExistingDirectory {
         var existing = URL(fileURLWithPath: path)
         while !FileManager.default.fileExists(atPath: existing.path) { existing.deleteLastPathComponent() }
         return try DirectoryOwner.creatingFiles(asOwnerOf: existing.path) {
-            for directory in [path, "\(path)/.kv"] { try SecurityFolder(path: directory).create() }
+            for directory in [path, "\(path)/.kv"] { try SecurityDirectory(path: directory).create() }
             try KnownPeers(dataDirectory: path).save(peers)
-            for directory in [path, existing.path] { try SystemDisk(followsFolderLinks: true).syncFolder(directory) }
-            return try movingDataAside && hasData() ? DataFolder.setAside(path) : nil
+            for directory in [path, existing.path] {
+                try SystemDisk(followsDirectoryLinks: true).syncDirectory(directory)
+            }
+            return try movingDataAside && hasData() ? DataDirectory.setAside(path) : nil
         }
     }
 }

@@ -12,11 +12,11 @@ struct JoinedDirectory {
 
     /// The absolute path of the data directory.
     let path: String
-    private let files: SecurityFolder
+    private let files: SecurityDirectory
 
     init(_ dataDirectory: String) {
-        path = DataFolder.place(of: dataDirectory)
-        files = SecurityFolder(path: Enrollment.directory(in: path))
+        path = DataDirectory.place(of: dataDirectory)
+        files = SecurityDirectory(path: Enrollment.directory(in: path))
     }
 
     var hasJoined: Bool { files.has(Enrollment.fileName) }
@@ -35,10 +35,11 @@ struct JoinedDirectory {
     }
 
     func requireEmpty() throws {
-        try DataFolder.requireOutsideOthers(path)
+        try DataDirectory.requireOutsideOthers(path)
         guard FileManager.default.fileExists(atPath: path) else { return }
         let names = try FileManager.default.contentsOfDirectory(atPath: path)
-        guard try DataFolder.occupant(of: path) == nil, names.allSatisfy({ [".kv", "lost+found"].contains($0) }) else {
+        guard try DataDirectory.occupant(of: path) == nil, names.allSatisfy({ [".kv", "lost+found"].contains($0) })
+        else {
             throw CommandFailure(
                 .error,
                 """
@@ -50,12 +51,12 @@ struct JoinedDirectory {
 
     /// Creates the directory with the mode that a node requires.
     func create() throws {
-        for directory in [path, "\(path)/.kv", files.path] { try SecurityFolder(path: directory).create() }
+        for directory in [path, "\(path)/.kv", files.path] { try SecurityDirectory(path: directory).create() }
         // The root of a volume may belong to another user.
-        if try SystemDisk().permissions(ofFolder: path) != 0o700 {
+        if try SystemDisk().permissions(ofDirectory: path) != 0o700 {
             try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: path)
         }
-        try SystemDisk().syncFolder("\(path)/.kv")
+        try SystemDisk().syncDirectory("\(path)/.kv")
     }
 
     func save(_ configuration: JoinConfiguration) throws {
@@ -92,14 +93,14 @@ struct JoinedDirectory {
 
 extension InvitationFile {
     /// Writes the node's security files. Its tokens arrive with its first heartbeats.
-    func install(in folder: SecurityFolder) throws {
+    func install(in directory: SecurityDirectory) throws {
         guard let credentials else { return }
         guard AccessToken.isName(cluster.name) else {
             throw CommandFailure(.error, "the invitation has an invalid node name; create a new one with `kv invite`")
         }
-        try folder.write(credentials.ca, to: "ca.crt")
-        try folder.write(credentials.certificate, to: "\(cluster.name).crt")
-        try folder.write(credentials.key, to: "\(cluster.name).key")
-        try TokenFile().write(to: folder.tokens)
+        try directory.write(credentials.ca, to: "ca.crt")
+        try directory.write(credentials.certificate, to: "\(cluster.name).crt")
+        try directory.write(credentials.key, to: "\(cluster.name).key")
+        try TokenFile().write(to: directory.tokens)
     }
 }

@@ -12,7 +12,7 @@ import KVStorage
 /// changes.
 struct NodeJoin {
     /// How long to wait for a cluster that is starting or failing over.
-    private static let patience = Duration.seconds(15)
+    private static let retryTimeout = Duration.seconds(15)
 
     /// Comma-separated URLs, or the path of an invitation.
     let source: String
@@ -115,7 +115,7 @@ struct NodeJoin {
         if configuration.text != saved {
             try Self.checkBackend(of: configuration)
             // Fails if the node is running.
-            let claim = try DataFolder.claim(directory.path)
+            let claim = try DataDirectory.claim(directory.path)
             defer { claim.release() }
             try directory.save(configuration)
         }
@@ -224,7 +224,7 @@ struct NodeJoin {
 
     private static func ask(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
         do {
-            return try await Retry(for: patience).run(
+            return try await Retry(for: retryTimeout).run(
                 explanation: { $0 }, { try await client.document(target, as: JoinDocument.self) })
         } catch let failure as CommandFailure {
             // The invitation supplies the CA, so the usual advice does not apply.

@@ -25,9 +25,9 @@ struct TokenOptions: ParsableArguments {
     func store() throws -> any TokenStore {
         let hasFile = place.source.path(place.source.overrides()) != nil
         if target.url != nil || !hasFile && target.urls != nil { return ClusterTokens(target) }
-        let (cluster, folder) = try place.load()
+        let (cluster, directory) = try place.load()
         let backends = cluster.nodes.map(\.backend) + [cluster.controller?.backend].compactMap { $0 }
-        return LocalTokens(path: folder.tokens, dataDirectories: backends.map(\.path))
+        return LocalTokens(path: directory.tokens, dataDirectories: backends.map(\.path))
     }
 }
 

@@ -84,7 +84,7 @@ final class GuardedCommand: Sendable {
             defer { finish() }
             result = try await body()
         } catch let error as StoreError where error.kind == .lockLost {
-            Terminal.complain(error.message)
+            Terminal.printError(error.message)
             throw ExitCode(Self.lostStatus)
         }
         if result.signal == SIGINT { kv_signals_exit(SIGINT) }

@@ -71,6 +71,6 @@ final class ImportReport {
 
     private func note(_ line: String) {
         bar.end()
-        Terminal.say(Terminal.printable(line))
+        Terminal.printDiagnostic(Terminal.printable(line))
     }
 }

@@ -23,7 +23,7 @@ enum WritePurpose {
 
     /// Repeats `attempt` after temporary failures.
     /// - Throws: the last failure, with the command's message and exit code.
-    func run<Answer>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Answer) async throws -> Answer {
+    func run<Response>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws -> Response {
         if self == .restoring { return try await restore(key, retry, attempt) }
         do {
             return try await retry.run(explanation: { $0 }, attempt)
@@ -35,8 +35,8 @@ enum WritePurpose {
         }
     }
 
-    private func restore<Answer>(_ key: Key, _ retry: Retry, _ attempt: () async throws -> Answer) async throws
-        -> Answer
+    private func restore<Response>(_ key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws
+        -> Response
     {
         let name: String = ImportReport.quoted(key.bytes)
         var fullSince: ContinuousClock.Instant?

@@ -139,7 +139,7 @@ public struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible 
         /// The snapshot is truncated.
         case cutOff
         /// A checksum or a count doesn't match.
-        case damaged
+        case corrupt
     }
 
     public var code: Code

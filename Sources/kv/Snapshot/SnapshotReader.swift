@@ -20,7 +20,7 @@ public struct SnapshotReader {
             throw SnapshotError(.foreign, "this is not a snapshot")
         }
         let (kind, payload) = try source.frame(0)
-        guard kind == SnapshotFormat.Kind.head else { throw SnapshotReader.damaged("the header is missing") }
+        guard kind == SnapshotFormat.Kind.head else { throw SnapshotReader.corruption("the header is missing") }
         head = try SnapshotReader.decode(SnapshotHead.self, payload, "header")
         guard head.format == SnapshotFormat.version else {
             throw SnapshotError(
@@ -45,16 +45,16 @@ public struct SnapshotReader {
             for entry in records { counts.count(entry.key, entry.record) }
             return records
         case SnapshotFormat.Kind.end:
-            let said = try SnapshotReader.decode(SnapshotEnd.self, payload, "trailer")
-            guard said == counts else {
-                throw SnapshotReader.damaged(
-                    "its content (\(counts.records) records) does not match its trailer (\(said.records) records)")
+            let trailer = try SnapshotReader.decode(SnapshotEnd.self, payload, "trailer")
+            guard trailer == counts else {
+                throw SnapshotReader.corruption(
+                    "its content (\(counts.records) records) does not match its trailer (\(trailer.records) records)")
             }
-            guard try source.isAtEnd() else { throw SnapshotReader.damaged("unexpected data follows the trailer") }
-            end = said
+            guard try source.isAtEnd() else { throw SnapshotReader.corruption("unexpected data follows the trailer") }
+            end = trailer
             return nil
         default:
-            throw SnapshotReader.damaged("a frame has an unknown type")
+            throw SnapshotReader.corruption("a frame has an unknown type")
         }
     }
 
@@ -62,22 +62,22 @@ public struct SnapshotReader {
         var records: [SnapshotRecord] = []
         var rest = payload[...]
         while !rest.isEmpty {
-            guard rest.count >= 2 else { throw damaged("a record is truncated") }
+            guard rest.count >= 2 else { throw corruption("a record is truncated") }
             let keyLength = Int(rest[rest.startIndex]) | Int(rest[rest.startIndex + 1]) << 8
             rest = rest.dropFirst(2)
-            guard rest.count >= keyLength + RecordHeader.length else { throw damaged("a record is truncated") }
+            guard rest.count >= keyLength + RecordHeader.length else { throw corruption("a record is truncated") }
             let keyBytes = Array(rest.prefix(keyLength))
             rest = rest.dropFirst(keyLength)
             guard let header = Array(rest.prefix(RecordHeader.length)).withUnsafeBytes({ RecordHeader($0) }) else {
-                throw damaged("a record header is invalid")
+                throw corruption("a record header is invalid")
             }
             rest = rest.dropFirst(RecordHeader.length)
-            guard rest.count >= header.valueLength else { throw damaged("a record is truncated") }
+            guard rest.count >= header.valueLength else { throw corruption("a record is truncated") }
             let record = header.record(value: Array(rest.prefix(header.valueLength)))
             rest = rest.dropFirst(header.valueLength)
             let key: Key
-            do { key = try Key(validating: keyBytes) } catch { throw damaged("a key is invalid: \(error)") }
-            guard record.isIntact(for: key) else { throw damaged("a record does not match its checksum") }
+            do { key = try Key(validating: keyBytes) } catch { throw corruption("a key is invalid: \(error)") }
+            guard record.isIntact(for: key) else { throw corruption("a record does not match its checksum") }
             records.append(SnapshotRecord(key: key, record: record))
         }
         return records
@@ -88,12 +88,12 @@ public struct SnapshotReader {
         do {
             return try JSONDecoder().decode(type, from: Data(payload))
         } catch {
-            throw damaged("its \(what) is invalid")
+            throw corruption("its \(what) is invalid")
         }
     }
 
-    fileprivate static func damaged(_ what: String) -> SnapshotError {
-        SnapshotError(.damaged, "the snapshot is corrupt: \(what)")
+    fileprivate static func corruption(_ what: String) -> SnapshotError {
+        SnapshotError(.corrupt, "the snapshot is corrupt: \(what)")
     }
 }
 
@@ -119,11 +119,11 @@ private struct Source {
         let head = try exactly(5)
         let length = Source.integer(head[1...])
         guard length <= SnapshotFormat.maximumFrameLength else {
-            throw SnapshotReader.damaged("a frame has an invalid length of \(length) bytes")
+            throw SnapshotReader.corruption("a frame has an invalid length of \(length) bytes")
         }
         let payload = try exactly(length)
         guard Source.integer(try exactly(4)[...]) == Int(SnapshotFormat.checksum(number, head[0], payload)) else {
-            throw SnapshotReader.damaged("a checksum does not match")
+            throw SnapshotReader.corruption("a checksum does not match")
         }
         return (head[0], payload)
     }

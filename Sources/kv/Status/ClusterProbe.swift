@@ -39,10 +39,10 @@ struct ClusterProbe: Sendable {
         var row = ProbeReport.Row(node: node.name, url: endpoint.url, bytes: bytes)
         var start = ContinuousClock.now
         do throws(CommandFailure) {
-            let answer: ServerAnswer = try await endpoint.request(
+            let response: ServerResponse = try await endpoint.request(
                 .put, path + "&ttl=\(Self.ttlSeconds)", headers: [("content-type", "application/octet-stream")],
                 body: value)
-            if case let other = answer.header("kv-served-by"), other != node.name {
+            if case let other = response.header("kv-served-by"), other != node.name {
                 throw CommandFailure(.error, "\(endpoint.url) leads to \(other); correct the node's advertised address")
             }
             row.write = ProbeReport.Step(since: start)
@@ -58,9 +58,9 @@ struct ClusterProbe: Sendable {
         }
         start = .now
         do throws(CommandFailure) {
-            let answer: ServerAnswer = try await endpoint.request(
+            let response: ServerResponse = try await endpoint.request(
                 .get, path, headers: [("accept", "application/octet-stream")])
-            guard answer.body == value else { throw CommandFailure(.error, "the value differs from the written one") }
+            guard response.body == value else { throw CommandFailure(.error, "the value differs from the written one") }
             row.read = ProbeReport.Step(since: start)
         } catch {
             let isRightlyAbsent: Bool = error.code == .notFound && row.write.error != nil

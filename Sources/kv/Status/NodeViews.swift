@@ -10,8 +10,8 @@ enum NodeViews {
             for endpoint in target.endpoints {
                 // The caller's error already covers the endpoints that do not respond.
                 group.addTask {
-                    let answer: ServerAnswer? = try? await endpoint.limited(to: .seconds(1)).send(.get, "/health")
-                    return answer.flatMap { try? endpoint.decode(NodeHealthDocument.self, from: $0) }
+                    let response: ServerResponse? = try? await endpoint.limited(to: .seconds(1)).send(.get, "/health")
+                    return response.flatMap { try? endpoint.decode(NodeHealthDocument.self, from: $0) }
                 }
             }
             return await group.reduce(into: []) { if let view = $1 { $0.append(view) } }

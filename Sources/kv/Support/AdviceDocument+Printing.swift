@@ -6,7 +6,9 @@ extension AdviceDocument {
     /// The advice text, followed by each command on its own line, ready to paste into a shell.
     func lines(for target: TargetOptions) -> [String] {
         let commands: [String] = commands.map { command in
-            "    " + (command.machine.map { "\(command.run)    # on the machine of \($0)" } ?? target.aim(command.run))
+            "    "
+                + (command.machine.map { "\(command.run)    # on the machine of \($0)" }
+                    ?? target.addingURL(command.run))
         }
         return (["  \(text)\(commands.isEmpty ? "" : ":")"] + commands).map { Terminal.printable($0) }
     }
@@ -15,16 +17,17 @@ extension AdviceDocument {
 extension TargetOptions {
     /// Adds `--url` to a suggested command if the current command had it. Otherwise the suggested command could reach a
     /// different cluster.
-    func aim(_ command: String) -> String {
+    func addingURL(_ command: String) -> String {
         guard let url, !command.contains(" --url ") else { return command }
         return "\(command) --url \(Wording.shellWord(url))"
     }
 
     /// Adds `--url` to each `kv recover` command that a server's error quotes in backticks.
-    func aim(_ failure: CommandFailure) -> CommandFailure {
+    func addingURL(_ failure: CommandFailure) -> CommandFailure {
         var aimed: CommandFailure = failure
         aimed.message = failure.message.split(separator: "`", omittingEmptySubsequences: false).enumerated()
-            .map { $0 % 2 == 1 && $1.hasPrefix("kv recover") ? aim(String($1)) : String($1) }.joined(separator: "`")
+            .map { $0 % 2 == 1 && $1.hasPrefix("kv recover") ? addingURL(String($1)) : String($1) }.joined(
+                separator: "`")
         return aimed
     }
 }

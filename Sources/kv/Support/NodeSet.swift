@@ -46,7 +46,7 @@ struct NodeSet {
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
         }
         // A new last node holds back a rolling restart with its own readiness probe.
-        if let last = members[count - 1], missing.isEmpty { try await requireDispensable(last) }
+        if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
     }
 
     private func number(of node: String) -> Int? {
@@ -89,7 +89,7 @@ struct NodeSet {
     }
 
     /// Nothing else protects the first step of a rolling restart, which Kubernetes takes even if other pods are down.
-    private func requireDispensable(_ node: NodeDocument) async throws {
+    private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
         let weakened: Int = try await client.document("/partitions", as: PartitionsDocument.self).partitions.count {
             [.underReplicated, .leaderless].contains($0.state) && ($0.members + ($0.previous ?? [])).contains(node.name)

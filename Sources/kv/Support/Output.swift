@@ -9,7 +9,7 @@ enum Output {
     static func line(_ text: String) { Terminal.print(escaped(text)) }
 
     /// Prints a message to standard error.
-    static func note(_ text: String) { Terminal.say(escaped(text)) }
+    static func note(_ text: String) { Terminal.printDiagnostic(escaped(text)) }
 
     /// Joins sentences into one line.
     static func clauses(_ sentences: [String]) -> String {

@@ -47,7 +47,7 @@ extension HealthDocument {
 
 extension ClusterConfiguration {
     /// Describes the policy's effect on a cluster that is created from this configuration.
-    var policyOutlook: [String] {
+    var policySummaryLines: [String] {
         guard
             let redundancy = PolicyForecast.redundancy(
                 of: policy, nodes: nodes.map { ($0.zone, $0.weight) }, partitions: partitions,

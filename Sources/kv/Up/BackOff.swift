@@ -3,13 +3,13 @@ struct BackOff {
     static let shortest = Duration.milliseconds(250)
     static let longest = Duration.seconds(10)
     /// A process that ran for this long counts as healthy.
-    static let well = Duration.seconds(30)
+    static let healthyUptime = Duration.seconds(30)
 
     private var next = BackOff.shortest
 
     /// - Parameter ran: how long the process ran.
     mutating func delay(afterRunning ran: Duration) -> Duration {
-        if ran >= BackOff.well { next = BackOff.shortest }
+        if ran >= BackOff.healthyUptime { next = BackOff.shortest }
         defer { next = min(next * 2, BackOff.longest) }
         return next
     }

@@ -12,7 +12,7 @@ import Synchronization
 /// process, which then stops its children in order.
 final class ChildProcess: Sendable {
     /// How a process exited.
-    enum Ending: Hashable, Sendable, CustomStringConvertible {
+    enum Termination: Hashable, Sendable, CustomStringConvertible {
         case status(Int32)
         case signal(Int32)
 
@@ -28,8 +28,8 @@ final class ChildProcess: Sendable {
         /// `nil` once the process has been reaped, because its PID may then be reused.
         var process: pid_t?
         var input: Int32
-        var ending: Ending?
-        var waiting: [CheckedContinuation<Ending, Never>] = []
+        var ending: Termination?
+        var waiting: [CheckedContinuation<Termination, Never>] = []
     }
 
     let processID: pid_t
@@ -68,7 +68,7 @@ final class ChildProcess: Sendable {
     }
 
     /// Waits until the process has exited.
-    var ending: Ending {
+    var ending: Termination {
         get async {
             await withCheckedContinuation { continuation in
                 let ending = state.locked { state in
@@ -81,7 +81,7 @@ final class ChildProcess: Sendable {
     }
 
     /// `nil` until the process has exited and all its output was delivered.
-    var knownEnding: Ending? { state.locked { $0.ending } }
+    var knownTermination: Termination? { state.locked { $0.ending } }
 
     /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
     func stop() {
@@ -111,7 +111,7 @@ final class ChildProcess: Sendable {
             var status: Int32 = 0
             _ = waitpid(processID, &status, 0)
             let signal = status & 0x7F
-            let ending = signal == 0 ? Ending.status(status >> 8 & 0xFF) : .signal(signal)
+            let ending = signal == 0 ? Termination.status(status >> 8 & 0xFF) : .signal(signal)
             state.process = nil
             if state.input >= 0 { close(state.input) }
             state.input = -1

@@ -5,7 +5,7 @@ import ServiceLifecycle
 /// Runs the processes of a cluster. It starts the controller and then the nodes, restarts processes that die, and stops
 /// the nodes before the controller.
 final class ClusterSupervisor: Service {
-    typealias Member = ProcessKeeper.Member
+    typealias Member = ProcessSupervisor.Member
 
     let cluster: ClusterConfiguration
     /// `nil` if the controller is embedded.
@@ -41,8 +41,8 @@ final class ClusterSupervisor: Service {
     }
 
     /// The path of a file next to a data directory.
-    static func beside(_ folder: String, _ suffix: String) -> String {
-        var path = folder[...]
+    static func beside(_ directory: String, _ suffix: String) -> String {
+        var path = directory[...]
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         return path + suffix
     }
@@ -79,7 +79,7 @@ final class ClusterSupervisor: Service {
     /// Keeps one process running until cancelled.
     /// - Parameter mayStop: returns when the process may be stopped.
     private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
-        let keeper = ProcessKeeper(
+        let keeper = ProcessSupervisor(
             member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },
             show: { [self] in show(member.name, $0) },
             note: { [self] id in

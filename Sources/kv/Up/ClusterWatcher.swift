@@ -21,7 +21,7 @@ final class ClusterWatcher: Sendable {
         self.cluster = cluster
         self.processes = processes
         let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
-        let security = try ServerSecurity(folder: cluster.securityFolder, name: name)
+        let security = try ServerSecurity(directory: cluster.securityDirectory, name: name)
         let transport = ClientSecurity.member(of: security)
         servers = cluster.controlAddresses.map {
             Endpoint(url: "\(security.scheme)://\($0)", timeout: .seconds(2), transport: .success(transport))
@@ -34,7 +34,7 @@ final class ClusterWatcher: Sendable {
     /// - Returns: `false` if cancelled before the controller responded.
     func waitForController() async -> Bool {
         while !Task.isCancelled {
-            if await answer("/livez", as: Empty.self) != nil { return true }
+            if await fetch("/livez", as: Empty.self) != nil { return true }
             do { try await Task.sleep(for: ClusterWatcher.startInterval) } catch { return false }
         }
         return false
@@ -47,11 +47,11 @@ final class ClusterWatcher: Sendable {
         let quietUntil = ContinuousClock.now + ClusterWatcher.quietStart
         Output.note("waiting for the nodes to start")
         while !Task.isCancelled {
-            if let events = await answer(eventsPath(after: lastEvent), as: EventsDocument.self)?.events {
-                for event in events { say(event) }
+            if let events = await fetch(eventsPath(after: lastEvent), as: EventsDocument.self)?.events {
+                for event in events { printEvent(event) }
                 lastEvent = events.last?.id ?? lastEvent ?? 0
             }
-            if let health = await answer("/health", as: HealthDocument.self), health.verdict != verdict,
+            if let health = await fetch("/health", as: HealthDocument.self), health.verdict != verdict,
                 wasHealthy || health.verdict == .ok || ContinuousClock.now >= quietUntil
             {
                 verdict = health.verdict
@@ -95,14 +95,14 @@ final class ClusterWatcher: Sendable {
         node.map { name in processes[name] == nil && cluster.nodes.contains { $0.name == name } } ?? false
     }
 
-    private func say(_ event: ClusterEvent) {
+    private func printEvent(_ event: ClusterEvent) {
         if event.kind == .failureDetected, hasExited(event.node) { return }
         let mark = event.severity == "info" ? "" : "\(event.severity): "
         Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
     }
 
     /// The document at `path`; `nil` if the controller cannot provide it right now.
-    private func answer<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
+    private func fetch<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
         for server in servers {
             do { return try await server.document(path, as: type) } catch { continue }
         }

@@ -48,12 +48,12 @@ final class LogFile {
     }
 
     static func createParents(of path: String) throws(CommandFailure) {
-        var folder = ""
+        var directory = ""
         for part in path.split(separator: "/", omittingEmptySubsequences: false).dropLast() {
-            folder += part + "/"
-            guard folder == "/" || mkdir(folder, 0o700) == 0 || errno == EEXIST else {
+            directory += part + "/"
+            guard directory == "/" || mkdir(directory, 0o700) == 0 || errno == EEXIST else {
                 throw CommandFailure(
-                    .error, "cannot create the directory \(folder): \(String(cString: strerror(errno)))")
+                    .error, "cannot create the directory \(directory): \(String(cString: strerror(errno)))")
             }
         }
     }

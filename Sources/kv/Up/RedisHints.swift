@@ -15,7 +15,7 @@ enum RedisHints {
         databases(of: cluster).flatMap { name, listeners in
             let addresses = listeners.map(\.advertise)
             var command = "redis-cli -h \(addresses[0].host) -p \(addresses[0].port)"
-            if let directory = cluster.securityFolder {
+            if let directory = cluster.securityDirectory {
                 // Other users of the machine can see arguments, so the token goes into the environment.
                 let (token, authority) = (shellWord(directory + "/admin.token"), shellWord(directory + "/ca.crt"))
                 command = "REDISCLI_AUTH=$(cat \(token)) \(command) --tls --cacert \(authority)"

@@ -56,7 +56,7 @@ final class TrialNode {
             group.addTask {
                 try await TrialNode.poll {
                     try TrialNode.checkLog(log)
-                    guard let ending = child?.knownEnding else { return false }
+                    guard let ending = child?.knownTermination else { return false }
                     throw CommandFailure(.error, "the node \(ending)")
                 }
             }
@@ -79,22 +79,22 @@ final class TrialNode {
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
     /// - Returns: how the node exited, unless this call caused the exit.
-    func discard() async throws -> ChildProcess.Ending? {
+    func discard() async throws -> ChildProcess.Termination? {
         child?.destroy()
         let ending = try await awaitExit()
         return ending == .signal(SIGKILL) ? nil : ending
     }
 
-    private func awaitExit(expecting expected: ChildProcess.Ending) async throws {
+    private func awaitExit(expecting expected: ChildProcess.Termination) async throws {
         if let ending = try await awaitExit(), ending != expected { throw CommandFailure(.error, "the node \(ending)") }
         try TrialNode.checkLog(log)
     }
 
-    private func awaitExit() async throws -> ChildProcess.Ending? {
+    private func awaitExit() async throws -> ChildProcess.Termination? {
         guard let running = child else { return nil }
-        try await TrialNode.poll { running.knownEnding != nil }
+        try await TrialNode.poll { running.knownTermination != nil }
         child = nil
-        return running.knownEnding
+        return running.knownTermination
     }
 
     private static func checkLog(_ log: NodeLog) throws {

@@ -25,8 +25,8 @@ struct EventCommand: Sendable {
                 continuation.resume(throwing: error)
             }
         }
-        let ending: ChildProcess.Ending = status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
-        if ending != .status(0) { Terminal.complain("the --exec command \(ending); still watching") }
+        let ending: ChildProcess.Termination = status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
+        if ending != .status(0) { Terminal.printError("the --exec command \(ending); still watching") }
     }
 
     /// Returns the wait status.

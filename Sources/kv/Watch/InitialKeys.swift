@@ -48,7 +48,7 @@ struct InitialKeys {
                 try KeyReader.requireComplete(page)
                 return (page.keys, page.nextCursor)
             } catch let failure as CommandFailure where failure.isTransient {
-                if !hasWarned { Terminal.complain(failure.message + "; retrying") }
+                if !hasWarned { Terminal.printError(failure.message + "; retrying") }
                 hasWarned = true
                 try await Task.sleep(for: Watch.pause)
             }

@@ -120,9 +120,9 @@ func calls(seconds: Double) async throws {
                 rates.remote.append(try await rate(remote, tasks: tasks, writes: writes, seconds: seconds))
             }
             let (inProcess, http) = (median(rates.local), median(rates.remote))
-            let figures = String(
+            let metrics = String(
                 format: "in-process %.0f/s, HTTP %.0f/s, ratio %.2f", inProcess, http, inProcess / http)
-            print("\(writes ? "put" : "get"), \(tasks) in flight: \(figures)")
+            print("\(writes ? "put" : "get"), \(tasks) in flight: \(metrics)")
         }
     }
 }

@@ -29,10 +29,10 @@ private func peerFrame(_ input: UnsafeRawBufferPointer) {
     guard (try? PeerCodec.decode(input, into: &messages)) != nil else { return }
     var (position, again) = (0, [PeerMessage]())
     while let frame = PeerCodec.frame(of: messages, from: &position, allocator: ByteBufferAllocator()) {
-        let damaged = frame.buffer.withUnsafeReadableBytes {
+        let corrupt = frame.buffer.withUnsafeReadableBytes {
             try? PeerCodec.decode(UnsafeRawBufferPointer(rebasing: $0[PeerCodec.prefixLength...]), into: &again)
         }
-        precondition(damaged == 0, "a decoded message cannot be sent again")
+        precondition(corrupt == 0, "a decoded message cannot be sent again")
     }
     precondition(again.count == messages.count, "a round trip changed the number of messages")
 }

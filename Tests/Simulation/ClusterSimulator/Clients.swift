@@ -28,7 +28,7 @@ final class Clients: @unchecked Sendable {
     }
 
     /// The requests that still need a response. A node may omit a response only if it crashes.
-    var unanswered: [UInt64] {
+    var overdue: [UInt64] {
         pending.filter { $0.value.isAlive || $0.value.core.isStopped && $0.value.core.operations.count > 0 }.keys
             .sorted()
     }
@@ -76,10 +76,10 @@ final class Clients: @unchecked Sendable {
             }
             return !call.isOpen || values.isEmpty || values.contains(where: stored.contains)
         }
-        var verdict = HistoryVerdict(calls.filter(hasTrace), searchLimit: .max)
+        var verdict = HistoryCheck(calls.filter(hasTrace), searchLimit: .max)
         if !verdict.violations.isEmpty {
             let relevant = calls.filter { hasTrace($0) || $0.parts.contains(where: mayHaveDependent) }
-            verdict = HistoryVerdict(relevant, searchLimit: .max)
+            verdict = HistoryCheck(relevant, searchLimit: .max)
         }
         for violation in verdict.violations { time.fail(violation.property, violation.text) }
         if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
@@ -116,11 +116,11 @@ final class Clients: @unchecked Sendable {
         guard let partition = operation.key?.partition(of: scenario.partitions) else { return }
         let (id, index) = (begin(at: process), calls.count)
         calls.append(Call(id: id, operation: operation, wall: time.wallMilliseconds, invoked: time.now))
-        time.trace("client #\(id) at \(process.name) p\(partition): \(Words.text(operation))")
+        time.trace("client #\(id) at \(process.name) p\(partition): \(TraceFormat.text(operation))")
         process.put(
-            .operation(partition, operation, deadline: process.deadline(after: timeout)) { [unowned self] answer in
+            .operation(partition, operation, deadline: process.deadline(after: timeout)) { [unowned self] result in
                 end(id)
-                complete(index, answer.outcome)
+                complete(index, result.outcome)
                 classify(calls[index], mustSucceed: mustSucceed)
             })
     }

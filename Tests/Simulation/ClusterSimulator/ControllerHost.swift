@@ -109,13 +109,16 @@ final class ControllerHost {
         guard next.epoch > map?.epoch ?? 0 else { return }
         for membership in next.partitions where settings.isolatesZones {
             let zones: [String] = membership.members.compactMap { next.node($0)?.zone }
-            if Set(zones).count < zones.count { time.fail(.invariants, "\(Words.text(membership)) repeats a zone") }
+            if Set(zones).count < zones.count {
+                time.fail(.invariants, "\(TraceFormat.text(membership)) repeats a zone")
+            }
         }
         if map?.system?.isJoint == true, next.system?.isJoint == false { time.count(.systemMoves) }
-        if let system = next.system { time.trace("map \(next.epoch): system \(Words.text(system))") }
+        if let system = next.system { time.trace("map \(next.epoch): system \(TraceFormat.text(system))") }
         time.count(.moves, zip(map?.partitions ?? [], next.partitions).count { $0.isJoint && !$1.isJoint })
         time.hash.add(UInt64(next.checksum))
-        time.trace("map \(next.epoch): \(next.partitions.map(Words.text)) \(next.nodes.map { "\($0.name)=\($0.id)" })")
+        time.trace(
+            "map \(next.epoch): \(next.partitions.map(TraceFormat.text)) \(next.nodes.map { "\($0.name)=\($0.id)" })")
         map = next
     }
 }

@@ -59,7 +59,7 @@ final class Drive: @unchecked Sendable {
     /// The backend of a starting process.
     func open() throws -> any StorageBackend {
         guard scenario.profile.hasLaxBackends else { return DriveBackend(self) }
-        var habits = LaxBackend.Habits()
+        var habits = LaxBackend.Quirks()
         (habits.claimsGuarantees, habits.maximumValueLength) = (scenario.hasAtomicBatches, 48)
         let lax = LaxBackend(DriveBackend(self), partitions: scenario.partitions, habits: habits)
         // With one secret, equal replicas have equal parts, and the comparison of replicas finds any orphan.
@@ -134,12 +134,13 @@ final class Drive: @unchecked Sendable {
         let partition = key.partition(of: scenario.partitions)
         let isChanged = backend.state.withLock { state in
             let held = state.content.records[partition]?[key]
-            if fault == .garbledRecord { return held != nil && state.damaged.insert(key).inserted }
+            if fault == .garbledRecord { return held != nil && state.corrupt.insert(key).inserted }
             let wrong = fault == .droppedRecord ? nil : flushedRecords[key].map { time.random.pick($0) }
             state.content.records[partition, default: [:]][key] = wrong
-            state.damaged.remove(key)
+            state.corrupt.remove(key)
             time.trace(
-                "\(key) changes from \(held.map(Words.text) ?? "nothing") to \(wrong.map(Words.text) ?? "nothing")")
+                "\(key) changes from \(held.map(TraceFormat.text) ?? "nothing") to \(wrong.map(TraceFormat.text) ?? "nothing")"
+            )
             return wrong != held
         }
         wasCorrupted = wasCorrupted || isChanged
@@ -152,7 +153,7 @@ final class Drive: @unchecked Sendable {
         for path in image.names.keys.sorted() where ["piece-", "reserve", "spare-"].contains(where: path.contains) {
             if let id = image.id(of: path) { image.sync(id) }
         }
-        for folder in ["", "/ballast", "/journal"] { image.syncFolder("/data/.kv" + folder) }
+        for directory in ["", "/ballast", "/journal"] { image.syncDirectory("/data/.kv" + directory) }
     }
 
     private func mount(_ image: DiskImage) {
@@ -210,11 +211,11 @@ final class DriveBackend: StorageBackend {
     }
 
     func statistics() throws(StorageError) -> BackendStatistics {
-        var figures = try base.statistics()
+        var metrics = try base.statistics()
         if let volume = drive.volume {
-            (figures.bytesOnDisk, figures.bytesReusable) = (UInt64(volume.fileBytes), UInt64(volume.reusableBytes))
+            (metrics.bytesOnDisk, metrics.bytesReusable) = (UInt64(volume.fileBytes), UInt64(volume.reusableBytes))
         }
-        return figures
+        return metrics
     }
 
     func close() throws(StorageError) { try base.close() }

@@ -15,7 +15,7 @@ final class FaultInjector {
     let embedded: ControllerFaults
     private unowned let cluster: SimulatedCluster
     private let time: Timeline
-    private var damaged: NodeHost?
+    private var corruptHost: NodeHost?
     /// Processes that need a restart because a sync fails.
     private var doomed: [NodeProcess] = []
 
@@ -116,8 +116,8 @@ final class FaultInjector {
         case .retirement: return controller.callSeparate { try $0.retire() } != nil
         case .recovery: return embedded.recover(on: controller[host.name])
         case .nodeLoss, .wipe:
-            guard damaged == nil, fault == .wipe || spareNodes > 0, host !== draining else { return false }
-            damaged = host
+            guard corruptHost == nil, fault == .wipe || spareNodes > 0, host !== draining else { return false }
+            corruptHost = host
             if fault == .wipe { host.wipe(downFor: duration) } else { host.lose() }
         case .policyChange: return cluster.changePolicy()
         case .drain: return toggleDrain(host)
@@ -134,10 +134,10 @@ final class FaultInjector {
             after(duration) { if process.isAlive { host.crash(downFor: 0) } }
             doomed.append(process)
         case .garbledRecord, .droppedRecord, .revertedRecord:
-            let victim = damaged ?? host
+            let victim = corruptHost ?? host
             let keys = cluster.scenario.redis == nil ? cluster.scenario.keys : victim.drive.keys
             guard !keys.isEmpty, corrupt(time.random.pick(keys), on: victim, fault) else { return false }
-            damaged = victim
+            corruptHost = victim
         }
         return true
     }
@@ -160,7 +160,7 @@ final class FaultInjector {
             if cluster.controller.call({ try $0.undrain(name) }) != nil { draining = nil }
             return false
         }
-        guard spareNodes > 0, host !== damaged, cluster.controller.call({ try $0.drain(host.name) }) != nil else {
+        guard spareNodes > 0, host !== corruptHost, cluster.controller.call({ try $0.drain(host.name) }) != nil else {
             return false
         }
         draining = host

@@ -21,7 +21,9 @@ struct HeartbeatLoop: @unchecked Sendable {
                 var heartbeat = process.exchange.heartbeat(from: report)
                 heartbeat.unreachable = process.endpoint.unreachable
                 heartbeat = network.tamperer?.alter(heartbeat) ?? heartbeat
-                if process.exchange.bond.owed != nil { heartbeat.holdings = CoreReporter.holdings(of: process.core) }
+                if process.exchange.session.holdingsRecipient != nil {
+                    heartbeat.holdings = CoreReporter.holdings(of: process.core)
+                }
                 guard !process.isMuted else { return rest(100) }
                 if controller.scenario.profile.hasControlPorts { search(heartbeat) } else { send(heartbeat) }
             })
@@ -31,12 +33,12 @@ struct HeartbeatLoop: @unchecked Sendable {
         var heartbeat = heartbeat
         if heartbeat.mapEpoch == 0, controller[process.name]?.hearsCluster == true { heartbeat.hearsCluster = true }
         contactDroppedNodes(with: heartbeat)
-        let owed = process.exchange.bond.owed
+        let holdingsRecipient = process.exchange.session.holdingsRecipient
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
             reply in
             guard let reply else { return fail(retryingAfter: 100) }
-            process.answeredAt = time.now
-            process.exchange.bond.delivered(owed)
+            process.respondedAt = time.now
+            process.exchange.session.delivered(holdingsRecipient)
             process.put(.perform { if let core = $0 { apply(reply, to: core) } })
         }.start()
     }
@@ -50,7 +52,7 @@ struct HeartbeatLoop: @unchecked Sendable {
     }
 
     private func send(_ heartbeat: Heartbeat) {
-        let owed = process.exchange.bond.owed
+        let holdingsRecipient = process.exchange.session.holdingsRecipient
         guard !network.isCut(from: process.name, to: ControllerHost.name) else {
             // The request may still arrive, even after later ones or after a restart of its sender.
             if time.random.chance(0.5) {
@@ -64,7 +66,7 @@ struct HeartbeatLoop: @unchecked Sendable {
                 return process.after(Self.timeout) { fail(retryingAfter: 0) }
             }
             process.after(network.latency()) {
-                process.exchange.bond.delivered(owed)
+                process.exchange.session.delivered(holdingsRecipient)
                 process.put(.perform { if let core = $0 { apply(reply, to: core) } })
             }
         }
@@ -92,9 +94,9 @@ struct HeartbeatLoop: @unchecked Sendable {
         switch step {
         case .ignored: rest(reply.nextMilliseconds)
         case .wait(let milliseconds): rest(milliseconds)
-        case .succeeded where process.drive.wasRestored || process.drive.isAbandoned:
+        case .replaced where process.drive.wasRestored || process.drive.isAbandoned:
             process.after(0, process.discardData)
-        case .succeeded: time.fail(.durability, "\(process.name) was told to discard its data: \(reply.reason)")
+        case .replaced: time.fail(.durability, "\(process.name) was told to discard its data: \(reply.reason)")
         case .accepted: install(reply.map) { rest(reply.nextMilliseconds) }
         case .newIdentity(let identity):
             process.put(

@@ -17,7 +17,7 @@ final class Network {
     var listeners: [String: Endpoint] = [:]
     /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
     var bandwidth: UInt64?
-    var tamperer: Tamperer?
+    var tamperer: MessageMutator?
     /// The bytes that connections with a bandwidth have carried.
     fileprivate(set) var carriedBytes = 0
     /// The values that leaders have sent to followers.
@@ -185,7 +185,8 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
                 let writes = register.entries.flatMap(\.writes).filter { !$0.key.isOfRedis }
                 network.proposedValues.formUnion(writes.compactMap(\.record.value))
             }
-            return time.trace("  \(identity.node)>\(node) p\(partition) \(Words.text(header)) \(Words.text(message))")
+            return time.trace(
+                "  \(identity.node)>\(node) p\(partition) \(TraceFormat.text(header)) \(TraceFormat.text(message))")
         case .request(_, .operation): time.count(.forwards)
         case .request(_, .detour): time.count(.detours)
         case .reply(let id, .outcome(.refused(.notLeader))) where id > 0: time.count(.redirects)

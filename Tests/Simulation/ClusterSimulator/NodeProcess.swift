@@ -24,7 +24,7 @@ final class NodeProcess: @unchecked Sendable {
     var isMuted = false
     var hasReachedController = false
     /// When its search last found a controller.
-    var answeredAt: UInt64 = 0
+    var respondedAt: UInt64 = 0
     /// When one of its heartbeats last reached a process that did not respond as a controller.
     var searchedAt: UInt64 = 0
     /// Restarts the node with an empty data directory.
@@ -46,7 +46,7 @@ final class NodeProcess: @unchecked Sendable {
             monotonicNanoseconds: { (uptime + time.now + (drive.spent ?? 0)) * 1_000 },
             wallMilliseconds: { time.wallMilliseconds })
         drive.updateFreeSpace()
-        let folder = try DataFolder(
+        let directory = try DataDirectory(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,
             reserveUnit: scenario.space == nil ? Reserves.standardUnit : SpaceScenario.unit)
         var storageSettings = NodeStorage.Settings(
@@ -54,12 +54,12 @@ final class NodeProcess: @unchecked Sendable {
             scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000)
         scenario.space?.adjust(&storageSettings)
         storage = try NodeStorage(
-            folder: folder, backend: drive.open(), partitions: settings.partitions,
+            directory: directory, backend: drive.open(), partitions: settings.partitions,
             settings: storageSettings,
             driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, places: 2)
         ) { relay.process?.notify($0) }
-        let bond = ControllerBond(folder: folder, found: storage.durable)
-        exchange = HeartbeatExchange(settings: settings, bond: bond, clock: clock, logger: logger)
+        let session = ControllerSession(directory: directory, found: storage.durable)
+        exchange = HeartbeatExchange(settings: settings, session: session, clock: clock, logger: logger)
         let stored = try storage.boot(settings, newIncarnation: time.random.next() | 1)
         endpoint = Endpoint(stored.identity, network: network, time: time)
         stored.map.map(endpoint.update)
@@ -101,7 +101,7 @@ final class NodeProcess: @unchecked Sendable {
         core.replicas.cancelDurabilityWaits()
         endpoint.shutDown(isSilent: losesPower)
         time.count(.prefetches, Int(storage.prefetcher.completedReads))
-        time.count(.quarantines, Int(core.auditor.quarantines))
+        time.count(.quarantines, Int(core.integrityChecker.quarantines))
         drive.crash(losesPower: losesPower) {
             _ = storage.journal.step()
             _ = storage.flusher.step()
@@ -137,7 +137,7 @@ final class NodeProcess: @unchecked Sendable {
         drive.updateFreeSpace()
         endpoint.blockedUntil = time.now + drive.measuring { core.turn(batch) }
         for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
-        if core.auditor.quarantines > 0, !drive.wasCorrupted {
+        if core.integrityChecker.quarantines > 0, !drive.wasCorrupted {
             time.fail(.digests, "\(name) quarantined a replica although its backend is intact")
         }
         if core.cluster.isRolledBack, !drive.wasRestored {

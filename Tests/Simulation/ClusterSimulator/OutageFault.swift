@@ -205,9 +205,9 @@ final class OutageFault {
             for process in hosts.compactMap(\.process) {
                 pending += 1
                 process.put(
-                    .operation(partition, operation, deadline: process.deadline(after: 1_500_000)) { [time] answer in
+                    .operation(partition, operation, deadline: process.deadline(after: 1_500_000)) { [time] result in
                         pending -= 1
-                        switch answer.outcome {
+                        switch result.outcome {
                         case .written, .value: successes[index] = true
                         case .absent: time.fail(.durability, "the acknowledged write of \(key) is lost")
                         default: break

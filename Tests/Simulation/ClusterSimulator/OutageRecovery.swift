@@ -47,7 +47,7 @@ struct OutageRecovery {
         let survivors = cluster.hosts.filter { host in !victims.contains { $0 === host } }
         for (hosts, isWriting) in [(survivors, false), (survivors, true), (victims, false)] {
             cluster.clients.probe(writing: isWriting, through: hosts)
-            time.run(for: 1_000_000) { cluster.clients.unanswered.isEmpty }
+            time.run(for: 1_000_000) { cluster.clients.overdue.isEmpty }
         }
     }
 }

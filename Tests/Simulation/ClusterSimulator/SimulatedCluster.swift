@@ -60,10 +60,10 @@ final class SimulatedCluster {
 
     /// Tampers with messages during the faults, and then runs a recovery if the profile has control ports.
     static func run(
-        seed: UInt64, tamperingWith profile: ClusterProfile, check: (SimulatedCluster, Tamperer) throws -> Void
+        seed: UInt64, tamperingWith profile: ClusterProfile, check: (SimulatedCluster, MessageMutator) throws -> Void
     ) rethrows {
         let cluster = SimulatedCluster(profile, time: Timeline(seed: seed, isTracing: false))
-        let (time, tamperer) = (cluster.time, Tamperer(seed: seed, controller: cluster.controller))
+        let (time, tamperer) = (cluster.time, MessageMutator(seed: seed, controller: cluster.controller))
         cluster.controller.start()
         for host in cluster.hosts { host.start() }
         cluster.require { cluster.problem(draining: nil) }
@@ -216,7 +216,7 @@ final class SimulatedCluster {
             }
     }
 
-    private var missingResponse: String? { clients.unanswered.first.map { "#\($0) got no response" } }
+    private var missingResponse: String? { clients.overdue.first.map { "#\($0) got no response" } }
 
     /// Why the cluster has not converged.
     private func problem(draining: NodeHost?) -> String? {
@@ -230,7 +230,7 @@ final class SimulatedCluster {
             if core.shutdown.hasBegun { return "\(process.name) is stopping" }
             if core.peers.connected.count != processes.count - 1 { return "\(process.name) lacks a link" }
             if process.storage.view.overlayEntries > 0 { return "\(process.name) has unflushed writes" }
-            if process.drive.backend.state.withLock({ !$0.damaged.isEmpty }) { return "\(process.name) is corrupt" }
+            if process.drive.backend.state.withLock({ !$0.corrupt.isEmpty }) { return "\(process.name) is corrupt" }
             if process === draining?.process, map.partitions.contains(where: { $0.contains(core.cluster.me) }) {
                 return "\(process.name) is not drained"
             }
@@ -251,7 +251,7 @@ final class SimulatedCluster {
         let eligible = map.nodes.filter { !$0.isDraining && $0.controlAddress != nil }.map(\.id)
         guard !system.isJoint, system.members.allSatisfy(eligible.contains),
             system.members.count == [5, 3, 1].first(where: { $0 <= eligible.count })
-        else { return "has the replicas \(Words.text(system))" }
+        else { return "has the replicas \(TraceFormat.text(system))" }
         let leaders = processes.compactMap(\.core.system.leading)
         return leaders.count == 1 && leaders[0].synced && leaders[0].lagging.isEmpty ? nil : "is not in sync"
     }
@@ -263,7 +263,7 @@ final class SimulatedCluster {
         let members = processes.filter { membership.contains($0.core.cluster.me) }
         guard let policy = controller.map?.policy, !membership.isJoint, members.count == policy.replicas,
             membership.quorum == policy.quorum
-        else { return "has the replicas \(Words.text(membership))" }
+        else { return "has the replicas \(TraceFormat.text(membership))" }
         guard let leader = members.first(where: { $0.core.replicas[partition]?.machine.isSynced == true }) else {
             return "has no leader whose followers are in sync"
         }

@@ -18,7 +18,7 @@ public enum Fault: String, CaseIterable, Sendable {
 }
 
 /// A fault profile: which faults a run may see, and how its clients behave. All numbers are drawn from the seed.
-public enum Weather: String, CaseIterable, Sendable {
+public enum FaultProfile: String, CaseIterable, Sendable {
     /// All faults, each with an intensity that the seed draws, which is often zero. This is the profile to run most.
     case swarm
     /// The behavior of the simulator's first version, whose seeds must keep producing the same runs.

@@ -6,7 +6,7 @@ import KVReplication
 public struct HistoryLine: Hashable, Sendable, Codable {
     public enum Name: String, Hashable, Sendable, Codable { case put, delete, get, cas, create, increment }
 
-    public enum Ending: String, Hashable, Sendable, Codable {
+    public enum CallOutcome: String, Hashable, Sendable, Codable {
         case ok, absent, unknown
         case conditionFailed = "condition_failed"
         case notApplied = "not_applied"
@@ -18,7 +18,7 @@ public struct HistoryLine: Hashable, Sendable, Codable {
     public var start: UInt64
     /// `nil` if there was no response.
     public var end: UInt64?
-    public var outcome: Ending
+    public var outcome: CallOutcome
     /// The value that was written or read, or the result of an increment.
     public var value: String?
     /// The version of the record that was written or read, or that made a condition fail; `nil` if the response had
@@ -42,7 +42,7 @@ extension HistoryLine {
         if let end, end < start { throw HistoryLineError(description: "it ends before it starts") }
         let operation = try operation()
         var call = Call(id: id, operation: operation, invoked: start, returned: end)
-        call.outcome = try answer()
+        call.outcome = try respond()
         if end == nil, call.outcome.map({ !Self.isOpen($0) }) ?? false {
             throw HistoryLineError(description: "it has an outcome, but no end")
         }
@@ -73,7 +73,7 @@ extension HistoryLine {
         }
     }
 
-    private func answer() throws(HistoryLineError) -> Outcome? {
+    private func respond() throws(HistoryLineError) -> Outcome? {
         let told = try version(version, "version")
         switch outcome {
         case .unknown: return op == .get ? nil : .unknown(acked: 0, required: 0)

@@ -17,7 +17,7 @@ public struct Observation: Sendable {
         case increment(by: Int64)
     }
 
-    public enum Ending: Hashable, Sendable {
+    public enum CallOutcome: Hashable, Sendable {
         /// The result of a read.
         case shown(Version, [UInt8])
         /// No value was found.
@@ -41,7 +41,7 @@ public struct Observation: Sendable {
     public var value: [UInt8]?
     /// Whether the value has an expiry, so that the key may later be absent.
     public var mayExpire: Bool
-    public var ending: Ending
+    public var ending: CallOutcome
 
     /// `nil` for a call that provides no information about the key: a barrier, or a read without a response.
     public init?(_ call: Call) {

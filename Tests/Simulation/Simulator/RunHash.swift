@@ -94,10 +94,10 @@ struct RunHash {
         case .recentVersions(let round, let buckets, let asPromised, let keys):
             add(asPromised ? 27 : 28, round, buckets)
             for key in keys { add(key.bytes) }
-        case .recentVersionsFound(let round, let answer):
-            add(answer == nil ? 29 : 30, round)
-            if let answer { add(answer.digest) }
-            for entry in answer?.entries ?? [] { add(31, entry.key, entry.version ?? .zero) }
+        case .recentVersionsFound(let round, let response):
+            add(response == nil ? 29 : 30, round)
+            if let response { add(response.digest) }
+            for entry in response?.entries ?? [] { add(31, entry.key, entry.version ?? .zero) }
         case .predecessor(let followed, let history): add(40, followed.counter, UInt64(history?.changes.count ?? 0))
         case .wishToLead: add(22)
         case .handOver: add(23)

@@ -4,7 +4,7 @@ public import KVReplication
 /// One member's disk, and the machine's view of it. Changes are visible immediately, and durable after a sync.
 public struct SimulatedStore: ReplicaStore {
     /// The kind of corruption of a stored record.
-    enum Damage: Hashable, Sendable {
+    enum Corruption: Hashable, Sendable {
         case value
         /// The record shows a version that was never assigned to any record.
         case version
@@ -16,11 +16,11 @@ public struct SimulatedStore: ReplicaStore {
 
     struct Slot: Hashable {
         var record: Record
-        var damage: Damage?
+        var corruption: Corruption?
 
         /// The version that digests and walks use. A record of unknown version counts as version zero.
         var version: Version {
-            switch damage {
+            switch corruption {
             case nil, .value: record.version
             case .version: SimulatedStore.madeUp
             case .whole: .zero
@@ -34,7 +34,7 @@ public struct SimulatedStore: ReplicaStore {
         /// The highest version that was ever put.
         var newest = Version.zero
         var register: Register?
-        var isRegisterDamaged = false
+        var isRegisterCorrupt = false
         /// The digest of the records that the store was given. Corruption changes `slots`, but not this.
         var digest = PartitionDigest()
         var quarantine: Version?
@@ -85,7 +85,7 @@ public struct SimulatedStore: ReplicaStore {
     public var state: PartitionState { visible.state }
     public var newest: Version { visible.newest }
     public var register: Found<Register> {
-        visible.isRegisterDamaged ? .damaged : visible.register.map { .found($0) } ?? .absent
+        visible.isRegisterCorrupt ? .corrupt : visible.register.map { .found($0) } ?? .absent
     }
     public var isStateDurable: Bool { durable >= stateAt }
     public var digestSeed: UInt64 { Self.digestSeed }
@@ -101,12 +101,12 @@ public struct SimulatedStore: ReplicaStore {
 
     public func version(of key: Key) -> Found<Version> {
         guard let slot = visible.slots[key] else { return .absent }
-        return slot.damage == .whole || reported.contains(key) ? .damaged : .found(slot.version)
+        return slot.corruption == .whole || reported.contains(key) ? .corrupt : .found(slot.version)
     }
 
     public func record(of key: Key) -> Found<Record> {
         guard let slot = visible.slots[key] else { return .absent }
-        return slot.damage == nil ? .found(slot.record) : .damaged
+        return slot.corruption == nil ? .found(slot.record) : .corrupt
     }
 
     public mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>) {
@@ -140,7 +140,7 @@ public struct SimulatedStore: ReplicaStore {
 
     public func lastChanges(limit: Int) -> [RecentVersions.Entry] {
         // A real store gets them from its journal, which was verified.
-        let readable = visible.slots.filter { $0.value.damage == nil }
+        let readable = visible.slots.filter { $0.value.corruption == nil }
         let entries = readable.map { RecentVersions.Entry(key: $0.key, version: $0.value.record.version) }
         return entries.sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }.suffix(limit)
     }
@@ -166,7 +166,7 @@ public struct SimulatedStore: ReplicaStore {
         let keys = visible.slots.keys.filter { key in after.map { $0 < key } ?? true }.sorted()
         let looked = keys.prefix(limit)
         let entries = looked.compactMap { key -> WalkPage.Entry? in
-            guard let slot = visible.slots[key], slot.damage == nil, slot.record.isTombstone else { return nil }
+            guard let slot = visible.slots[key], slot.corruption == nil, slot.record.isTombstone else { return nil }
             return WalkPage.Entry(key: key, version: slot.record.version)
         }
         return WalkPage(entries: entries, next: looked.count < keys.count ? looked.last : nil)
@@ -180,15 +180,15 @@ public struct SimulatedStore: ReplicaStore {
     public mutating func syncAll() { sync(upTo: appended) }
 
     /// Corrupts the key's stored record: only its value, or its header too.
-    public mutating func damage(_ key: Key, wholly: Bool) {
+    public mutating func corruption(_ key: Key, wholly: Bool) {
         if spoil(key, wholly ? .whole : .value), wholly { reported.insert(key) }
     }
 
     /// Corrupts the transaction record, if there is one. Writing a new one repairs it.
-    mutating func damageRegister() {
+    mutating func corruptionRegister() {
         guard disk.register != nil, visible.register == disk.register else { return }
-        disk.isRegisterDamaged = true
-        visible.isRegisterDamaged = true
+        disk.isRegisterCorrupt = true
+        visible.isRegisterCorrupt = true
     }
 
     /// Corrupts the key's header so that it shows a version that no record ever had.
@@ -196,8 +196,8 @@ public struct SimulatedStore: ReplicaStore {
 
     /// Whether any record is corrupt. This includes one that is hidden by a newer record that is not durable yet,
     /// because a crash would bring it back.
-    public var isDamaged: Bool {
-        visible.slots.values.contains { $0.damage != nil } || disk.slots.values.contains { $0.damage != nil }
+    public var hasCorruptRecord: Bool {
+        visible.slots.values.contains { $0.corruption != nil } || disk.slots.values.contains { $0.corruption != nil }
     }
 
     /// Whether the replica has to be rebuilt, or would have to after a crash.
@@ -210,7 +210,7 @@ public struct SimulatedStore: ReplicaStore {
     @discardableResult
     public mutating func falsify(_ key: Key, as record: Record?) -> Bool {
         guard visible.slots[key] == disk.slots[key], disk.slots[key]?.record != record, !staged.contains(.wipe),
-            disk.slots[key]?.damage == nil
+            disk.slots[key]?.corruption == nil
         else { return false }
         disk.slots[key] = record.map { Slot(record: $0) }
         visible.slots[key] = disk.slots[key]
@@ -266,9 +266,9 @@ public struct SimulatedStore: ReplicaStore {
     }
 
     /// Corrupts a record on the disk. Does nothing if a newer record is staged.
-    mutating func spoil(_ key: Key, _ damage: Damage) -> Bool {
-        guard var slot = disk.slots[key], visible.slots[key] == slot, slot.damage == nil else { return false }
-        slot.damage = damage
+    mutating func spoil(_ key: Key, _ corruption: Corruption) -> Bool {
+        guard var slot = disk.slots[key], visible.slots[key] == slot, slot.corruption == nil else { return false }
+        slot.corruption = corruption
         disk.slots[key] = slot
         visible.slots[key] = slot
         return true
@@ -278,7 +278,7 @@ public struct SimulatedStore: ReplicaStore {
     /// ascending order.
     @discardableResult
     public mutating func scrub() -> [Key] {
-        let keys = visible.slots.filter { $0.value.damage != nil }.keys.sorted()
+        let keys = visible.slots.filter { $0.value.corruption != nil }.keys.sorted()
         reported.formUnion(keys)
         return keys
     }
@@ -298,8 +298,8 @@ public struct SimulatedStore: ReplicaStore {
         case .purge(let key): image.slots[key] = nil
         case .save(let state): image.state = state
         case .quarantine(let version): image.quarantine = version
-        case .register(let register): (image.register, image.isRegisterDamaged) = (register, false)
-        case .wipe: (image.slots, image.register, image.isRegisterDamaged) = ([:], nil, false)
+        case .register(let register): (image.register, image.isRegisterCorrupt) = (register, false)
+        case .wipe: (image.slots, image.register, image.isRegisterCorrupt) = ([:], nil, false)
         }
     }
 }

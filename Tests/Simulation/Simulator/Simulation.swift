@@ -7,7 +7,7 @@ public import KVProtocols
 /// time, there must be a synced leader, all members must hold the same records, and operations must get responses.
 public struct Simulation {
     public struct Options: Sendable {
-        public var weather = Weather.swarm
+        public var weather = FaultProfile.swarm
         /// The number of client operations in the fault phase; `nil` for the profile's default.
         public var operations: Int?
         /// `nil` lets the seed choose.
@@ -36,7 +36,7 @@ public struct Simulation {
         public var violations: [Violation] = []
         /// A hash of everything that happened.
         public var hash: UInt64 = 0
-        public var figures = Figures()
+        public var metrics = Metrics()
         public var story: [String] = []
         public var history: [Call] = []
 
@@ -67,11 +67,11 @@ public struct Simulation {
 }
 
 /// The statistics of a run.
-public struct Figures: Sendable {
+public struct Metrics: Sendable {
     public var events = 0
     /// The number of operations that were invoked, and their outcomes.
     public var operations = 0
-    public var answered = 0
+    public var responded = 0
     public var unknown = 0
     public var refused = 0
     public var elections = 0
@@ -91,10 +91,10 @@ public struct Figures: Sendable {
 
     public init() {}
 
-    public mutating func add(_ other: Figures) {
+    public mutating func add(_ other: Metrics) {
         events += other.events
         operations += other.operations
-        answered += other.answered
+        responded += other.responded
         unknown += other.unknown
         refused += other.refused
         elections += other.elections

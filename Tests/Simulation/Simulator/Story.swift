@@ -2,7 +2,7 @@ import KVProtocols
 import KVReplication
 
 /// Formats messages and changes as text, for the trace of a failed run and for transcripts.
-enum Words {
+enum TraceFormat {
     static func text(_ message: Message) -> String {
         switch message {
         case .preVote(let membership, let polite): "preVote(epoch \(membership.epoch)\(polite ? ", polite" : ""))"
@@ -41,9 +41,9 @@ enum Words {
         case .recentVersions(let round, let buckets, let asPromised, let keys):
             "recentVersions(\(round), \(buckets.nonzeroBitCount) of \(PartitionDigest.bucketCount) buckets and \(keys)"
                 + "\(asPromised ? ", as promised" : ""))"
-        case .recentVersionsFound(let round, let answer):
+        case .recentVersionsFound(let round, let response):
             "recentVersionsFound(\(round), "
-                + (answer?.entries.map { "\($0.key) \($0.version?.description ?? "nothing")" }.joined(separator: ", ")
+                + (response?.entries.map { "\($0.key) \($0.version?.description ?? "nothing")" }.joined(separator: ", ")
                     ?? "forgotten") + ")"
         case .predecessor(let followed, let history): "followed \(followed)\(history == nil ? "" : ", with its log")"
         case .wishToLead: "wish to lead"

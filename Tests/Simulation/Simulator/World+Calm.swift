@@ -26,14 +26,14 @@ extension World {
         var complaint: (Violation.Property, String)?
         repeat {
             runFor(500_000)
-            if let damagedNode { step(damagedNode, .beginAudit(isUrgent: false)) }
+            if let corruptNode { step(corruptNode, .beginIntegrityCheck(isUrgent: false)) }
             complaint = whatIsStuck().map { (.liveness, $0) } ?? whatDiffers().map { (.convergence, $0) }
         } while complaint != nil && now < deadline && report.violations.isEmpty
         guard report.violations.isEmpty else { return }
         if let (property, text) = complaint {
             return violation(property, "after \(options.calmBound) ms of calm: \(text)")
         }
-        report.figures.healing = (now - began) / 1_000
+        report.metrics.healing = (now - began) / 1_000
         readEverything()
     }
 
@@ -48,7 +48,7 @@ extension World {
 
     /// `nil` if there is a leader that all members know, and that has no work left.
     private func whatIsStuck() -> String? {
-        guard !published.isJoint else { return "the move of \(Words.text(published)) is not over" }
+        guard !published.isJoint else { return "the move of \(TraceFormat.text(published)) is not over" }
         let wanted = min(profile.policy.replicas, profile.nodes.count - controller.draining.count)
         if options.weather == .controller, published.members.count < wanted { return "replicas are missing" }
         let leaders = profile.nodes.filter { nodes[index($0)].isLeading }
@@ -56,7 +56,7 @@ extension World {
             return "leaders: \(leaders)"
         }
         guard machine.state.membership == published else {
-            return "the leader \(leader) knows only \(Words.text(machine.state.membership))"
+            return "the leader \(leader) knows only \(TraceFormat.text(machine.state.membership))"
         }
         guard machine.isSynced else { return "the leader \(leader) is not in sync" }
         guard machine.lagging.isEmpty else { return "members lag: \(machine.lagging)" }
@@ -82,7 +82,7 @@ extension World {
                 continue
             }
             guard store.visible == store.disk else { return "\(node) is not durable" }
-            guard !store.isDamaged else { return "\(node) is damaged and not repaired" }
+            guard !store.hasCorruptRecord else { return "\(node) is damaged and not repaired" }
             guard store.quarantine == nil else { return "\(node) is quarantined and not rebuilt" }
             guard store.digest == store.recomputedDigest else { return "\(node)'s digest is wrong" }
             guard Self.versions(store) == Self.versions(reference) else {
@@ -124,8 +124,8 @@ extension World {
 
     /// Checks the history. Long histories are checked by their versions only.
     func judge() {
-        let verdict = HistoryVerdict(calls, searchLimit: 120)
+        let verdict = HistoryCheck(calls, searchLimit: 120)
         for found in verdict.violations { violation(found.property, found.text) }
-        report.figures.undecided += verdict.undecided
+        report.metrics.undecided += verdict.undecided
     }
 }

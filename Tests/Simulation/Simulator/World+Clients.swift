@@ -71,7 +71,7 @@ extension World {
     @discardableResult
     func invoke(_ operation: Operation, at node: NodeID) -> UInt64 {
         let id = UInt64(calls.count + 1)
-        report.figures.operations += 1
+        report.metrics.operations += 1
         let wall = nodes[index(node)].wall(now)
         if case .put(_, let value, _, _) = operation { writers[value] = id }
         if case .transaction(let transaction) = operation {
@@ -86,7 +86,7 @@ extension World {
             calls[calls.count - 1].outcome = .refused(.full)
             return id
         }
-        note("client asks \(node): #\(id) \(Words.text(operation))")
+        note("client asks \(node): #\(id) \(TraceFormat.text(operation))")
         let boot = nodes[index(node)].boot
         pending[id] = (node, boot)
         // Listings are not verified.
@@ -96,7 +96,7 @@ extension World {
                 switch store.record(of: key) {
                 case .absent: (key, nil)
                 case .found(let record): (key, record)
-                case .damaged, .unreadable: nil
+                case .corrupt, .unreadable: nil
                 }
             }
             listings[id] = (store.state.purgeEpoch, entries)
@@ -110,10 +110,10 @@ extension World {
     }
 
     /// `state` is the leader's state before the step, because the step may have moved it to another membership.
-    func answered(_ reply: Output.Reply, by node: NodeID, under state: PartitionState) {
+    func responded(_ reply: Output.Reply, by node: NodeID, under state: PartitionState) {
         hash.add(reply.id)
         hash.add(reply.outcome)
-        note("\(node) answers #\(reply.id): \(Words.text(reply.outcome))")
+        note("\(node) answers #\(reply.id): \(TraceFormat.text(reply.outcome))")
         guard pending.removeValue(forKey: reply.id) != nil else {
             return violation(.outcomes, "#\(reply.id) was answered twice, or never asked")
         }
@@ -123,24 +123,24 @@ extension World {
         let operation = calls[place].operation
         switch reply.outcome {
         case .refused:
-            report.figures.refused += 1
+            report.metrics.refused += 1
             if proposed.contains(reply.id) { violation(.outcomes, "#\(reply.id) was refused, but had been proposed") }
         case .unknown:
-            report.figures.unknown += 1
+            report.metrics.unknown += 1
             if !operation.isWrite { violation(.outcomes, "#\(reply.id) is a read, and was answered with unknown") }
         case .written(let version, _, _, _):
-            report.figures.answered += 1
+            report.metrics.responded += 1
             remember(version, operation.key)
             checkDurable(version, operation.key, leader: node, state)
         case .value(let record):
-            report.figures.answered += 1
+            report.metrics.responded += 1
             remember(record.version, operation.key)
             checkDurable(record.version, operation.key, leader: node, state, countsRegisters: true)
             if let key = operation.key, !record.isIntact(for: key) {
                 violation(.digests, "#\(reply.id) showed a damaged record of \(key)")
             }
         case .transacted(_, let outcomes):
-            report.figures.answered += 1
+            report.metrics.responded += 1
             for part in calls[place].parts {
                 if case .written(let version, _, _, _) = part.outcome { remember(version, part.operation.key) }
             }
@@ -150,10 +150,10 @@ extension World {
                 queue.schedule(.breakdown(node), at: now)
             }
         case .passed:
-            report.figures.answered += 1
+            report.metrics.responded += 1
             listed(reply.id, leader: node, state)
         default:
-            report.figures.answered += 1
+            report.metrics.responded += 1
         }
     }
 
@@ -195,7 +195,7 @@ extension World {
         guard let key else { return }
         func holds(_ node: NodeID) -> Bool {
             let member = self.node(node)
-            if member.turn.store.disk.state.membership.epoch > state.membership.epoch || node == damagedNode
+            if member.turn.store.disk.state.membership.epoch > state.membership.epoch || node == corruptNode
                 || member.isGone
             {
                 return true
@@ -224,11 +224,11 @@ extension World {
     /// Checks the changes that a machine has staged, which must never include a rejected write.
     func inspect(_ node: SimulatedNode, count: Int) {
         for change in node.turn.store.staged.suffix(count) {
-            note("\(node.id) stages \(Words.text(change))")
-            if case .quarantine(.some) = change, node.id != damagedNode {
+            note("\(node.id) stages \(TraceFormat.text(change))")
+            if case .quarantine(.some) = change, node.id != corruptNode {
                 violation(.digests, "\(node.id) is quarantined although its backend is intact")
             }
-            if case .purge = change { report.figures.purges += 1 }
+            if case .purge = change { report.metrics.purges += 1 }
             guard case .put(_, let record) = change else { continue }
             hash.add(record.version)
             guard let value = record.value, let call = writers[value] else { continue }
@@ -238,9 +238,9 @@ extension World {
             }
         }
         // Large states get the full check only occasionally.
-        guard profile.keys.count <= 8 || report.figures.events & 31 == 0 else { return }
-        if node.turn.store.digest != node.turn.store.recomputedDigest, !node.turn.store.isDamaged,
-            node.id != damagedNode
+        guard profile.keys.count <= 8 || report.metrics.events & 31 == 0 else { return }
+        if node.turn.store.digest != node.turn.store.recomputedDigest, !node.turn.store.hasCorruptRecord,
+            node.id != corruptNode
         {
             violation(
                 .digests, "\(node.id)'s digest does not match what it holds")

@@ -28,9 +28,9 @@ extension World {
 
     func publish(_ membership: Membership) {
         published = membership
-        report.figures.rememberships += 1
+        report.metrics.rememberships += 1
         hash.add(membership.epoch)
-        note("the controller publishes \(Words.text(membership))")
+        note("the controller publishes \(TraceFormat.text(membership))")
         for node in profile.nodes where random.chance(0.6) || isCalm {
             let late: UInt64 = random.chance(0.2) && !isCalm ? random.below(2_000_000) : random.below(5_000)
             queue.schedule(.install(node, membership), at: now + late)
@@ -105,7 +105,7 @@ extension World {
     }
 
     func restartController(_ map: Membership) {
-        note("the controller starts with \(Words.text(map))")
+        note("the controller starts with \(TraceFormat.text(map))")
         controller.restart(map: map, nodes: profile.nodes, now: now)
     }
 

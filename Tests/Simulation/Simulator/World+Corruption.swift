@@ -4,20 +4,20 @@ import KVReplication
 
 /// A backend that returns wrong results without an error, and the rebuild of its replica.
 extension World {
-    func isIntact(_ id: NodeID) -> Bool { !node(id).turn.store.isDamaged && !node(id).turn.store.isCorrupt }
+    func isIntact(_ id: NodeID) -> Bool { !node(id).turn.store.hasCorruptRecord && !node(id).turn.store.isCorrupt }
 
     /// Whether every committed write is on two disks.
     var hasRedundancy: Bool { published.members.count > 1 && published.previous?.count != 1 }
 
     /// Hides a record, or brings back an older one, even one whose tombstone was purged. Affects only one node per run.
     func falsify(_ victim: NodeID, isReverting: Bool) {
-        let id = damagedNode ?? victim
+        let id = corruptNode ?? victim
         guard lostNode == nil, hasRedundancy, published.contains(id) else { return }
         let key = random.pick(profile.keys)
         let history = node(id).turn.store.history[key] ?? []
         let record = isReverting && !history.isEmpty ? random.pick(history) : nil
         guard node(id).turn.store.falsify(key, as: record) else { return }
-        damagedNode = id
+        corruptNode = id
         note("\(id) silently returns \(record?.version.description ?? "nothing") for \(key)")
         if random.chance(0.3) { queue.schedule(.scrub(id, boot: node(id).boot), at: now + random.below(3_000_000)) }
     }

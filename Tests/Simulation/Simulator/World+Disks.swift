@@ -4,13 +4,13 @@ import KVReplication
 /// Disk faults.
 extension World {
     /// Makes a node's transaction record unreadable after a restart, while other members still have it.
-    func damageRegisterSometimes(_ node: NodeID) {
+    func corruptionRegisterSometimes(_ node: NodeID) {
         guard options.weather == .transactions, profile.policy.write > 1, nodes[index(node)].process == nil,
             [published.members, published.previous ?? published.members].allSatisfy({ $0.count > 1 }),
             random.chance(0.1),
-            nodes.allSatisfy({ !$0.turn.store.visible.isRegisterDamaged && !$0.turn.store.disk.isRegisterDamaged })
+            nodes.allSatisfy({ !$0.turn.store.visible.isRegisterCorrupt && !$0.turn.store.disk.isRegisterCorrupt })
         else { return }
-        nodes[index(node)].turn.store.damageRegister()
+        nodes[index(node)].turn.store.corruptionRegister()
     }
 
     /// Fails a sync. No message that waits for it is ever sent, and the process halts until it is restarted after a
@@ -48,14 +48,14 @@ extension World {
     }
 
     /// Corrupts one record of one node at a time, because more could be a loss that no replication survives.
-    func damage(_ node: NodeID) {
+    func corruption(_ node: NodeID) {
         guard lostNode == nil, hasRedundancy else { return }
-        if let damagedNode, nodes[index(damagedNode)].turn.store.isDamaged || damagedNode != node { return }
+        if let corruptNode, nodes[index(corruptNode)].turn.store.hasCorruptRecord || corruptNode != node { return }
         let key = random.pick(profile.keys)
-        let damage = random.pick([SimulatedStore.Damage.value, .version, .whole])
-        guard nodes[index(node)].turn.store.spoil(key, damage) else { return }
-        damagedNode = node
-        note("\(node)'s record of \(key) is damaged (\(damage))")
+        let corruption = random.pick([SimulatedStore.Corruption.value, .version, .whole])
+        guard nodes[index(node)].turn.store.spoil(key, corruption) else { return }
+        corruptNode = node
+        note("\(node)'s record of \(key) is damaged (\(corruption))")
         guard random.chance(0.5) else { return }
         let boot = nodes[index(node)].boot
         queue.schedule(.scrub(node, boot: boot), at: now + random.below(random.pick([1, 500_000, 3_000_000])))
@@ -65,9 +65,9 @@ extension World {
     func scrub(_ node: NodeID) {
         for key in nodes[index(node)].turn.store.scrub() {
             note("\(node)'s scrub finds the record of \(key) damaged")
-            step(node, .damaged(key))
+            step(node, .corruptRecord(key))
         }
-        step(node, .beginAudit(isUrgent: false))
+        step(node, .beginIntegrityCheck(isUrgent: false))
     }
 
     /// Wipes the node's disk, rolls it back or replaces it with another node's. The node's ID, under which its promises
@@ -92,7 +92,7 @@ extension World {
         }
         nodes[place].isGone = true
         lostNode = node
-        if damagedNode == node { damagedNode = nil }
+        if corruptNode == node { corruptNode = nil }
         if image.digest != image.recomputedDigest { image = SimulatedStore.Image(state: .empty) }
         profile.nodes.removeAll { $0 == node }
         profile.nodes.append(number)
@@ -121,7 +121,7 @@ extension World {
             policy.writeQuorum(of: count) >= 2
         else { return false }
         // A corrupt replica already counts as lost.
-        if let damagedNode, damagedNode != node, !isIntact(damagedNode) { return false }
+        if let corruptNode, corruptNode != node, !isIntact(corruptNode) { return false }
         let leader = published.members.first { self.node($0).isLeading }
         guard let leader, let machine = self.node(leader).process?.machine, machine.state.membership == published,
             machine.isSynced

@@ -31,7 +31,7 @@ extension World {
         case .fullDisk:
             fillDisk(node)
         case .failedSync: failSync(node)
-        case .damage: damage(node)
+        case .damage: corruption(node)
         case .hideRecord, .revertRecord: falsify(node, isReverting: kind == .revertRecord)
         case .loseState: loseState(node)
         case .replaceDisk: replaceDisk(node)
@@ -40,7 +40,7 @@ extension World {
         case .reconfigure: reconfigure()
         case .join, .drain, .leave, .controllerCrash: disturbController(kind, node)
         }
-        if let place = Fault.allCases.firstIndex(of: kind) { report.figures.faults[place] += 1 }
+        if let place = Fault.allCases.firstIndex(of: kind) { report.metrics.faults[place] += 1 }
     }
 
     /// The node that a fault hits. More often than not it is the leader, where faults matter most.

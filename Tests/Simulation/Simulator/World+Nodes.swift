@@ -157,12 +157,12 @@ extension World {
             }
         }
         beginSync(node)
-        for reply in output.replies { answered(reply, by: id, under: state) }
+        for reply in output.replies { responded(reply, by: id, under: state) }
     }
 
     private func leads(_ node: SimulatedNode, under ballot: Ballot?) {
         guard let ballot else { return note("\(node.id) leads no longer") }
-        report.figures.elections += 1
+        report.metrics.elections += 1
         note("\(node.id) LEADS under \(ballot)")
         if let other = leaders.updateValue((node.id, node.boot), forKey: ballot) {
             violation(.ballots, "\(node.id) leads under \(ballot), under which \(other.node) has led before")

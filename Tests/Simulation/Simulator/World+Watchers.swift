@@ -46,7 +46,7 @@ extension World {
             return changes.count < limit
         case .lost(let upTo):
             note("watcher \(index) has lost what was after \(Self.text(position)); it goes on from \(upTo)")
-            report.figures.lostChanges += 1
+            report.metrics.lostChanges += 1
             watchers[index].position = upTo
             watchers[index].since = upTo
             watchers[index].told = [:]
@@ -61,7 +61,7 @@ extension World {
         var last = watchers[index].position ?? .zero
         checkTogether(changes, from: leader)
         for change in changes {
-            report.figures.changes += 1
+            report.metrics.changes += 1
             let version = change.record.version
             if version <= last || version > upTo {
                 violation(.watching, "\(leader) told of \(change.key) @\(version) after \(last), up to \(upTo)")

@@ -6,7 +6,7 @@ final class World {
     let seed: UInt64
     let options: Simulation.Options
     var random: Random
-    var profile: Profile
+    var profile: RunParameters
     /// Every node that has ever existed, by number. `profile.nodes` lists the current ones.
     var nodes: [SimulatedNode]
     var queue = EventQueue()
@@ -46,7 +46,7 @@ final class World {
     var listedWrites: [Version: Key] = [:]
     /// The number of changes of each transaction that watchers have received.
     var toldTransactions: [Version: Int] = [:]
-    var damagedNode: NodeID?
+    var corruptNode: NodeID?
     /// The last node whose disk was lost, until its replica is elsewhere.
     var lostNode: NodeID?
     var watchers = World.watchers
@@ -58,7 +58,7 @@ final class World {
         self.seed = seed
         self.options = options
         var random = Random(seed: seed)
-        let profile = Profile(random: &random, options: options)
+        let profile = RunParameters(random: &random, options: options)
         let members = Array(random.shuffled(profile.nodes).prefix(profile.policy.replicas))
         published = Membership(initial: members, quorum: options.weather == .quorums ? profile.policy.quorum : nil)
         nodes = []
@@ -95,7 +95,7 @@ final class World {
     func run() -> Simulation.Report {
         note(
             "policy \(profile.policy.replicas)/\(profile.policy.write)/\(profile.policy.read), \(nodes.count) nodes, "
-                + "\(profile.keys.count) keys, \(Words.text(published))")
+                + "\(profile.keys.count) keys, \(TraceFormat.text(published))")
         for node in profile.nodes { start(node) }
         queue.schedule(.client, at: 100_000)
         queue.schedule(.heartbeats, at: 250_000)
@@ -107,7 +107,7 @@ final class World {
         }
         if report.violations.isEmpty, options.mode == .liveness { becomeCalm() }
         judge()
-        report.figures.simulated = now
+        report.metrics.simulated = now
         report.hash = hash.value
         report.story = story.suffix(options.storyLength).map { $0 }
         report.history = calls
@@ -119,13 +119,13 @@ final class World {
             queue.schedule(event, at: nodes[index(node)].pausedUntil)
             return
         }
-        report.figures.events += 1
+        report.metrics.events += 1
         defer { letThemWatch() }
         hash.add(now)
         switch event {
         case .deliver(let to, let from, let header, let message):
             guard !isBlocked(from, to) else { return }
-            note("\(from) → \(to) \(Words.text(header)) \(Words.text(message))")
+            note("\(from) → \(to) \(TraceFormat.text(header)) \(TraceFormat.text(message))")
             if node(to).fullUntil > now, message.bringsRecord { return note("\(to)'s disk is full") }
             step(to, .message(from: from, header, message))
         case .ownMessage(let node, let boot, let header, let message):
@@ -134,7 +134,9 @@ final class World {
         case .tick(let node, let boot):
             guard nodes[index(node)].boot == boot else { return }
             step(node, .tick)
-            if self.node(node).process?.machine.auditWork != AuditWork.none { step(node, .continueAudit) }
+            if self.node(node).process?.machine.integrityWork != IntegrityWork.none {
+                step(node, .continueIntegrityCheck)
+            }
             queue.schedule(.tick(node, boot: boot), at: now + 20_000 + random.below(25_000))
         case .turnEnd(let node, let boot):
             guard nodes[index(node)].boot == boot else { return }
@@ -175,7 +177,7 @@ final class World {
         case .controllerRestart(let map): restartController(map)
         case .restart(let node):
             if nodes[index(node)].isFailed { crash(node) }
-            damageRegisterSometimes(node)
+            corruptionRegisterSometimes(node)
             if nodes[index(node)].process == nil { start(node) }
         case .breakdown(let node): breakDown(node)
         case .heal: heal()

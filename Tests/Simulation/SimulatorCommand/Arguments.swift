@@ -24,7 +24,7 @@ struct Arguments {
 }
 
 /// The flags that `run` and `replay` share.
-struct WorldFlags {
+struct SimulationFlags {
     var options = Simulation.Options()
 
     /// Consumes a flag if it is one of these.
@@ -32,7 +32,9 @@ struct WorldFlags {
         switch flag {
         case "--profile":
             // `tombstones` was called `burial` in an earlier release.
-            options.weather = try arguments.value(of: flag) { Weather(rawValue: $0 == "burial" ? "tombstones" : $0) }
+            options.weather = try arguments.value(of: flag) {
+                FaultProfile(rawValue: $0 == "burial" ? "tombstones" : $0)
+            }
         case "--mode": options.mode = try arguments.value(of: flag) { Simulation.Mode(rawValue: $0) }
         case "--operations":
             options.operations = try arguments.value(of: flag) { Int($0).flatMap { $0 > 0 ? $0 : nil } }

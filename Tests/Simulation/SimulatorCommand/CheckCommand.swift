@@ -26,7 +26,7 @@ struct CheckCommand {
 
     func run() throws(UsageError) -> Int32 {
         let calls = try read()
-        let verdict = HistoryVerdict(calls, searchLimit: searchLimit)
+        let verdict = HistoryCheck(calls, searchLimit: searchLimit)
         for violation in verdict.violations { print("VIOLATION \(violation)") }
         print(
             "\(calls.count) operations on \(verdict.keys) keys: \(verdict.violations.count) violations; "

@@ -14,7 +14,7 @@ import KVSimulator
         check   judges a history, one JSON object a line; keys with at most --search (200) calls are searched in full.
         scale   measures planning time, map size and heartbeat traffic (256 nodes, 16384 partitions, 8 moves at a time).
 
-        Profiles: \(Weather.allCases.map(\.rawValue).joined(separator: ", ")).
+        Profiles: \(FaultProfile.allCases.map(\.rawValue).joined(separator: ", ")).
         Exit code: 0 all is well, 1 a safety property is violated, 2 only liveness or convergence, 64 wrong usage.
         """
 

@@ -2,7 +2,7 @@ import KVSimulator
 
 /// Runs one seed and prints its trace.
 struct ReplayCommand {
-    private var flags = WorldFlags()
+    private var flags = SimulationFlags()
     private let seed: UInt64
 
     init(_ arguments: inout Arguments) throws(UsageError) {

@@ -3,7 +3,7 @@ import KVSimulator
 
 /// Runs a range of seeds on several threads. It reports failed seeds immediately, and statistics at the end.
 struct RunCommand {
-    private var flags = WorldFlags()
+    private var flags = SimulationFlags()
     private var seeds: Range<UInt64> = 0..<0
     private var jobs = 1
     private var maximumFailures = 1
@@ -64,7 +64,7 @@ struct RunCommand {
 
 /// The totals of many runs.
 private struct Summary {
-    private var figures = Figures()
+    private var metrics = Metrics()
     private var seeds = 0
     private(set) var failed = 0
     private var isUnsafe = false
@@ -73,7 +73,7 @@ private struct Summary {
 
     mutating func add(_ report: Simulation.Report) {
         seeds += 1
-        figures.add(report.figures)
+        metrics.add(report.metrics)
         hash &+= (report.hash ^ report.seed) &* 0x9E37_79B9_7F4A_7C15
         if !report.violations.isEmpty { failed += 1 }
         if report.violations.contains(where: \.property.isSafety) { isUnsafe = true }
@@ -81,26 +81,26 @@ private struct Summary {
 
     var exitCode: Int32 { failed == 0 ? 0 : isUnsafe ? 1 : 2 }
 
-    func print(elapsed: Duration, jobs: Int, profile: Weather) {
+    func print(elapsed: Duration, jobs: Int, profile: FaultProfile) {
         let seconds = Double(elapsed.components.seconds) + Double(elapsed.components.attoseconds) / 1e18
-        let simulated = Double(figures.simulated) / 1e6
-        let faults = zip(Fault.allCases, figures.faults).filter { $0.1 > 0 }.map { "\($0.rawValue) \($1)" }
-        let rate = Int(Double(figures.operations) / max(seconds, 1e-9) / Double(jobs))
+        let simulated = Double(metrics.simulated) / 1e6
+        let faults = zip(Fault.allCases, metrics.faults).filter { $0.1 > 0 }.map { "\($0.rawValue) \($1)" }
+        let rate = Int(Double(metrics.operations) / max(seconds, 1e-9) / Double(jobs))
         Swift.print(
             """
             profile     \(profile.rawValue)
             seeds       \(seeds), of which \(failed) failed
-            operations  \(figures.operations): \(figures.answered) answered, \(figures.refused) refused, \
-            \(figures.unknown) unknown
-            events      \(figures.events)
-            elections   \(figures.elections)
-            moves       \(figures.rememberships) memberships published, \(figures.purges) tombstones purged
-            faults      \(figures.faults.reduce(0, +)): \(faults.joined(separator: ", "))
-            watching    \(figures.changes) changes told, \(figures.lostChanges) times some were lost
-            undecided   \(figures.undecided) keys whose search was given up
-            healing     at most \(figures.healing) ms of calm
+            operations  \(metrics.operations): \(metrics.responded) answered, \(metrics.refused) refused, \
+            \(metrics.unknown) unknown
+            events      \(metrics.events)
+            elections   \(metrics.elections)
+            moves       \(metrics.rememberships) memberships published, \(metrics.purges) tombstones purged
+            faults      \(metrics.faults.reduce(0, +)): \(faults.joined(separator: ", "))
+            watching    \(metrics.changes) changes told, \(metrics.lostChanges) times some were lost
+            undecided   \(metrics.undecided) keys whose search was given up
+            healing     at most \(metrics.healing) ms of calm
             time        \(Int(simulated)) s simulated in \(String(format: "%.1f", seconds)) s: \
-            \(rate) operations/s and \(Int(Double(figures.events) / max(seconds, 1e-9) / Double(jobs))) events/s per core
+            \(rate) operations/s and \(Int(Double(metrics.events) / max(seconds, 1e-9) / Double(jobs))) events/s per core
             hash        \(String(hash, radix: 16))
             """)
     }

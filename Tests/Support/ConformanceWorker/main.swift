@@ -4,7 +4,7 @@
 //     kv-conformance-worker plugin /tmp "after a power cut" library=.build/plugins/libkv_page.so
 import Glibc
 import KVBackends
-import KVBrokenEngine
+import KVBrokenBackend
 import KVByteStore
 import KVConformance
 import KVLaxBackend
@@ -12,8 +12,8 @@ import KVProtocols
 import KVSQLiteBackend
 
 let factories =
-    BackendRegistry.standard + BrokenEngine.factories + FormerFormats.factories(of: BackendRegistry.standard)
-    + LaxBackend.factories(over: SQLiteBackend.factory) + [MistakenStore.factory]
+    BackendRegistry.standard + BrokenBackend.factories + FormerFormats.factories(of: BackendRegistry.standard)
+    + LaxBackend.factories(over: SQLiteBackend.factory) + [FlawedStore.factory]
 ConformanceWorker.runIfAsked(CommandLine.arguments, factories)
 var words: [String] = []
 var options: [String: OptionValue] = [:]

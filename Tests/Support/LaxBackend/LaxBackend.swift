@@ -5,7 +5,7 @@ import Synchronization
 /// Wraps a backend, and uses every freedom that the contract grants, as far as the conformance suite allows. The table
 /// in docs/reference/backends.md lists them. A node must run on it as on any other backend.
 public final class LaxBackend: StorageBackend {
-    public struct Habits: Sendable {
+    public struct Quirks: Sendable {
         /// The startup check needs atomic batches and ordered scans, so some stores must claim them.
         public var claimsGuarantees = false
         public var maximumValueLength = 1 << 20
@@ -29,13 +29,13 @@ public final class LaxBackend: StorageBackend {
 
     private let backend: any StorageBackend
     private let partitions: Int
-    private let habits: Habits
+    private let habits: Quirks
     private let directory: String?
     private let measurements = Atomic(0)
     /// Some records that the running batch replaces, and whether the next read returns one of them.
     private let replaced = Mutex<(records: [Key: Record], isDue: Bool)>(([:], false))
 
-    public init(_ backend: any StorageBackend, partitions: Int, habits: Habits, directory: String? = nil) {
+    public init(_ backend: any StorageBackend, partitions: Int, habits: Quirks, directory: String? = nil) {
         self.backend = backend
         self.partitions = partitions
         self.habits = habits
@@ -43,7 +43,7 @@ public final class LaxBackend: StorageBackend {
     }
 
     /// Creates a store only in an empty directory, and adds a file with a new name each time it opens one.
-    public static func factory(_ type: String, over base: BackendFactory, habits: Habits) -> BackendFactory {
+    public static func factory(_ type: String, over base: BackendFactory, habits: Quirks) -> BackendFactory {
         BackendFactory(type: type, summary: "takes every freedom of the contract") { context throws(StorageError) in
             let disk = SystemDisk()
             let names = try disk.names(in: context.path).filter { !$0.hasPrefix(".") }
@@ -51,7 +51,7 @@ public final class LaxBackend: StorageBackend {
                 throw StorageError(.foreign, "the directory is not empty", path: context.path)
             }
             try disk.create("\(context.path)/lax-\(names.count { $0.hasPrefix("lax-") })", length: 0).close()
-            try disk.syncFolder(context.path)
+            try disk.syncDirectory(context.path)
             return LaxBackend(
                 try base.open(context), partitions: context.partitions, habits: habits, directory: context.path)
         }
@@ -126,9 +126,9 @@ public final class LaxBackend: StorageBackend {
 extension LaxBackend {
     /// `lax`; `lax_atomic`, which claims the guarantees; and `lax_blocks`.
     public static func factories(over base: BackendFactory) -> [BackendFactory] {
-        var (atomic, blocks) = (Habits(), Habits())
+        var (atomic, blocks) = (Quirks(), Quirks())
         (atomic.claimsGuarantees, blocks.hasBlocks) = (true, true)
-        return [("lax", Habits()), ("lax_atomic", atomic), ("lax_blocks", blocks)].map {
+        return [("lax", Quirks()), ("lax_atomic", atomic), ("lax_blocks", blocks)].map {
             factory($0, over: base, habits: $1)
         }
     }

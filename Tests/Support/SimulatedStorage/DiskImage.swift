@@ -14,7 +14,7 @@ struct DiskImage {
     }
 
     enum Node: Hashable {
-        case folder
+        case directory
         case file(Int)
     }
 
@@ -26,7 +26,7 @@ struct DiskImage {
     }
 
     /// The result of a power cut for one change that was never synced.
-    enum Fate {
+    enum CrashOutcome {
         case lost
         case kept
         /// Only this many bytes of a sector are new. Any other kind of change is kept.
@@ -34,9 +34,9 @@ struct DiskImage {
     }
 
     private(set) var contents: [Int: Content] = [:]
-    private(set) var names: [String: Node] = ["/": .folder]
-    private var durableNames: [String: Node] = ["/": .folder]
-    private var changes: [(folder: String, change: NameChange)] = []
+    private(set) var names: [String: Node] = ["/": .directory]
+    private var durableNames: [String: Node] = ["/": .directory]
+    private var changes: [(directory: String, change: NameChange)] = []
     /// The number of files ever created.
     private(set) var created = 0
 
@@ -50,7 +50,7 @@ struct DiskImage {
 
     // MARK: File system calls
 
-    static func folder(of path: String) -> String {
+    static func directory(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/"), slash != path.startIndex else { return "/" }
         return String(path[..<slash])
     }
@@ -59,8 +59,8 @@ struct DiskImage {
         if case .file(let id) = names[path] { id } else { nil }
     }
 
-    mutating func makeFolder(_ path: String) {
-        change(path, .add(path, .folder))
+    mutating func makeDirectory(_ path: String) {
+        change(path, .add(path, .directory))
     }
 
     mutating func create(_ path: String, length: Int) -> Int {
@@ -99,13 +99,13 @@ struct DiskImage {
         contents[id]?.dirty = []
     }
 
-    mutating func syncFolder(_ path: String) {
-        for (folder, change) in changes where folder == path { Self.apply(change, to: &durableNames) }
-        changes.removeAll { $0.folder == path }
+    mutating func syncDirectory(_ path: String) {
+        for (directory, change) in changes where directory == path { Self.apply(change, to: &durableNames) }
+        changes.removeAll { $0.directory == path }
     }
 
     /// Silently changes the bytes of a file.
-    mutating func damage(_ path: String, _ body: (inout [UInt8]) -> Void) {
+    mutating func corruption(_ path: String, _ body: (inout [UInt8]) -> Void) {
         guard let id = id(of: path), var content = contents[id] else { return }
         body(&content.disk)
         content.cached = content.disk
@@ -122,7 +122,7 @@ struct DiskImage {
 
     /// Applies a power cut. `fates` decides the result for each uncertain change, in an order that depends only on the
     /// history.
-    mutating func crash(_ fates: [Fate]) {
+    mutating func crash(_ fates: [CrashOutcome]) {
         var next = fates.makeIterator()
         for id in contents.keys.sorted() {
             guard let content = contents[id] else { continue }
@@ -150,14 +150,14 @@ struct DiskImage {
 
     /// Removes the entries of directories whose own entry was lost.
     private mutating func dropOrphans() {
-        for path in durableNames.keys.sorted() where durableNames[Self.folder(of: path)] != .folder {
+        for path in durableNames.keys.sorted() where durableNames[Self.directory(of: path)] != .directory {
             durableNames[path] = nil
         }
     }
 
     private mutating func change(_ path: String, _ change: NameChange) {
         Self.apply(change, to: &names)
-        changes.append((Self.folder(of: path), change))
+        changes.append((Self.directory(of: path), change))
     }
 
     private static func apply(_ change: NameChange, to names: inout [String: Node]) {

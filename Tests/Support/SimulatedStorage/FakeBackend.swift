@@ -18,12 +18,12 @@ final class FakeBackend: StorageBackend {
         /// The number of operations until a power cut.
         var operationsLeft: Int?
         var batches: [[StorageOperation]] = []
-        var damaged: Set<Key> = []
+        var corrupt: Set<Key> = []
         /// Names of metadata that fail verification.
-        var damagedMetadata: Set<String> = []
+        var corruptMetadata: Set<String> = []
         var reads = 0
         /// The result of `statistics`; a small empty disk by default.
-        var figures: BackendStatistics?
+        var metrics: BackendStatistics?
         /// Called with the content during each `apply`, at every point where a crash may leave it.
         var observe: (@Sendable (Content) -> Void)?
     }
@@ -56,8 +56,8 @@ final class FakeBackend: StorageBackend {
         let now = state.withLock { $0 }
         other.state.withLock {
             $0.content = now.content
-            $0.damaged = now.damaged
-            $0.damagedMetadata = now.damagedMetadata
+            $0.corrupt = now.corrupt
+            $0.corruptMetadata = now.corruptMetadata
         }
         return other
     }
@@ -71,7 +71,7 @@ final class FakeBackend: StorageBackend {
         try state.withLock { state throws(StorageError) in
             try check(state)
             state.reads += 1
-            if state.damaged.contains(key) { throw StorageError(.damaged, "damaged") }
+            if state.corrupt.contains(key) { throw StorageError(.damaged, "damaged") }
             return state.content.records[partition]?[key]
         }
     }
@@ -85,7 +85,7 @@ final class FakeBackend: StorageBackend {
             }
             let page = keys.prefix(min(request.limit, pageLimit))
             let entries = page.map { key in
-                var record = state.damaged.contains(key) ? nil : records[key]
+                var record = state.corrupt.contains(key) ? nil : records[key]
                 if !request.values, record?.value != nil { record?.value = [] }
                 return ScanPage.Entry(key: key, record: record)
             }
@@ -140,13 +140,13 @@ final class FakeBackend: StorageBackend {
         switch operation {
         case .put(let partition, let key, let record):
             state.content.records[partition, default: [:]][key] = record
-            state.damaged.remove(key)
+            state.corrupt.remove(key)
         case .purge(let partition, let key):
             state.content.records[partition]?[key] = nil
-            state.damaged.remove(key)
+            state.corrupt.remove(key)
         case .metadata(let scope, let name, let bytes): state.content.metadata[scope, default: [:]][name] = bytes
         case .wipe(let partition):
-            state.damaged.subtract(state.content.records[partition, default: [:]].keys)
+            state.corrupt.subtract(state.content.records[partition, default: [:]].keys)
             state.content.records[partition] = nil
             state.content.metadata[.partition(partition)] = nil
         }
@@ -155,14 +155,14 @@ final class FakeBackend: StorageBackend {
     func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         try state.withLock { state throws(StorageError) in
             try check(state)
-            if state.damagedMetadata.contains(name) { throw StorageError(.damaged, "metadata fails verification") }
+            if state.corruptMetadata.contains(name) { throw StorageError(.damaged, "metadata fails verification") }
             return state.content.metadata[scope]?[name]
         }
     }
 
     func statistics() throws(StorageError) -> BackendStatistics {
         state.withLock { state in
-            state.figures
+            state.metrics
                 ?? BackendStatistics(
                     keys: UInt64(state.content.records.values.reduce(0) { $0 + $1.count }), bytesOnDisk: 0, bytesFree: 0
                 )

@@ -12,7 +12,7 @@ extension SplitMix64 {
 extension DiskImage {
     /// The image after a random power cut.
     func crashed(_ randomness: inout Randomness) -> DiskImage {
-        let fates = (0..<uncertain).map { _ -> Fate in
+        let fates = (0..<uncertain).map { _ -> CrashOutcome in
             switch Int.random(in: 0..<10, using: &randomness) {
             case 0..<5: .kept
             case 5..<9: .lost
@@ -33,7 +33,7 @@ extension DiskImage {
                 crashed((0..<count).map { bits >> $0 & 1 == 1 ? .kept : .lost })
             }
         }
-        var images = [crashed([Fate](repeating: .kept, count: count)), crashed([])]
+        var images = [crashed([CrashOutcome](repeating: .kept, count: count)), crashed([])]
         let middle = Int.random(in: 1..<count, using: &randomness)
         images.append(crashed((0..<count).map { $0 < middle ? .kept : .lost }))
         images.append(crashed((0..<count).map { $0 == middle ? .lost : .kept }))
@@ -41,7 +41,7 @@ extension DiskImage {
         return images
     }
 
-    private func crashed(_ fates: [Fate]) -> DiskImage {
+    private func crashed(_ fates: [CrashOutcome]) -> DiskImage {
         var image = self
         image.crash(fates)
         return image

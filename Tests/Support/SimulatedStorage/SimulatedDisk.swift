@@ -13,14 +13,14 @@ final class SimulatedDisk: StorageDisk {
         var writes = 0
         var isFull = false
         /// Existing files can be written and renamed, but there is no space for a new file.
-        var refusesFiles = false
+        var rejectsFiles = false
         /// The number of files that can be created until others are removed; `nil` for no limit.
         var filesLeft: Int?
         /// A rename finds the disk full if the file's old or new name begins with this.
         var rejectedRename: String?
         /// The free space that the disk reports.
-        var room = DiskRoom(total: 0, bytes: 0, files: 0)
-        /// Replaces `room`: the files then share this many bytes with `otherBytes`, and are created only if they fit.
+        var space = DiskSpace(total: 0, bytes: 0, files: 0)
+        /// Replaces `space`: the files then share this many bytes with `otherBytes`, and are created only if they fit.
         var capacity: Int?
         var otherBytes = 0
         /// How much of each journal file takes no space, so that its header can be scaled like the other sizes.
@@ -43,7 +43,9 @@ final class SimulatedDisk: StorageDisk {
             }
         }
 
-        func discount(of path: String) -> Int { DiskImage.folder(of: path).hasSuffix("/journal") ? freeHeaderBytes : 0 }
+        func discount(of path: String) -> Int {
+            DiskImage.directory(of: path).hasSuffix("/journal") ? freeHeaderBytes : 0
+        }
     }
 
     let state: Mutex<State>
@@ -91,24 +93,24 @@ final class SimulatedDisk: StorageDisk {
         observe?(image)
     }
 
-    func makeFolder(_ path: String) throws(StorageError) -> FolderCreation {
+    func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
         let (isThere, hasParent) = state.withLock { state in
-            (state.image.names[path] != nil, state.image.names[DiskImage.folder(of: path)] == .folder)
+            (state.image.names[path] != nil, state.image.names[DiskImage.directory(of: path)] == .directory)
         }
         if isThere { return .existed }
-        guard hasParent else { return .missesParent }
-        try call(.growth) { $0.image.makeFolder(path) }
+        guard hasParent else { return .parentMissing }
+        try call(.growth) { $0.image.makeDirectory(path) }
         return .made
     }
 
-    func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
-        state.withLock { $0.image.names[path] == .folder ? 0o700 : nil }
+    func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
+        state.withLock { $0.image.names[path] == .directory ? 0o700 : nil }
     }
 
-    func names(in folder: String) throws(StorageError) -> [String] {
+    func names(in directory: String) throws(StorageError) -> [String] {
         state.withLock { state in
             state.image.names.keys
-                .filter { $0 != "/" && DiskImage.folder(of: $0) == folder }
+                .filter { $0 != "/" && DiskImage.directory(of: $0) == directory }
                 .compactMap { $0.split(separator: "/").last.map(String.init) }.sorted()
         }
     }
@@ -123,7 +125,7 @@ final class SimulatedDisk: StorageDisk {
 
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         let id = try call(.growth) { state throws(StorageError) -> Int in
-            if state.refusesFiles || state.filesLeft == 0 || length - state.discount(of: path) > state.freeBytes ?? .max
+            if state.rejectsFiles || state.filesLeft == 0 || length - state.discount(of: path) > state.freeBytes ?? .max
             {
                 throw SimulatedDisk.full
             }
@@ -155,15 +157,15 @@ final class SimulatedDisk: StorageDisk {
         }
     }
 
-    func syncFolder(_ path: String) throws(StorageError) {
+    func syncDirectory(_ path: String) throws(StorageError) {
         try call(.sync) { _ in }
-        finish { $0.image.syncFolder(path) }
+        finish { $0.image.syncDirectory(path) }
     }
 
-    func room(in folder: String) throws(StorageError) -> DiskRoom {
+    func space(in directory: String) throws(StorageError) -> DiskSpace {
         state.withLock { state in
-            guard let capacity = state.capacity, let free = state.freeBytes else { return state.room }
-            return DiskRoom(total: UInt64(capacity), bytes: UInt64(free), files: .max)
+            guard let capacity = state.capacity, let free = state.freeBytes else { return state.space }
+            return DiskSpace(total: UInt64(capacity), bytes: UInt64(free), files: .max)
         }
     }
 
@@ -220,8 +222,8 @@ final class SimulatedDisk: StorageDisk {
         state.withLock { $0 = State(image: image, calls: $0.calls, syncs: $0.syncs, writes: $0.writes) }
     }
 
-    func damage(_ path: String, _ body: (inout [UInt8]) -> Void) {
-        state.withLock { $0.image.damage(path, body) }
+    func corruption(_ path: String, _ body: (inout [UInt8]) -> Void) {
+        state.withLock { $0.image.corruption(path, body) }
     }
 }
 

@@ -90,32 +90,32 @@ import Testing
             let safe = try await node.put("safe", "kept")
             for server in [node, cluster.controller] {
                 for bad in Self.cases {
-                    let answer = try await server(
+                    let response = try await server(
                         bad.method, bad.target, bad.headers, body: bad.body.map { Array($0.utf8) })
-                    let what: Comment = "\(bad.method) \(bad.target.prefix(60)) at \(server.port): \(answer.text)"
-                    #expect(answer.status == bad.status, what)
-                    #expect(answer.headers["content-type"] == "application/problem+json", what)
-                    #expect(answer.json["code"].string?.hasPrefix(bad.code) == true, what)
-                    #expect(answer.json["status"].integer == bad.status, what)
-                    #expect(answer.json["detail"].string?.contains(bad.says) == true, what)
-                    #expect(answer.json["request_id"].string?.isEmpty == false, what)
-                    #expect((answer.headers["allow"] != nil) == (bad.status == 405), what)
+                    let what: Comment = "\(bad.method) \(bad.target.prefix(60)) at \(server.port): \(response.text)"
+                    #expect(response.status == bad.status, what)
+                    #expect(response.headers["content-type"] == "application/problem+json", what)
+                    #expect(response.json["code"].string?.hasPrefix(bad.code) == true, what)
+                    #expect(response.json["status"].integer == bad.status, what)
+                    #expect(response.json["detail"].string?.contains(bad.says) == true, what)
+                    #expect(response.json["request_id"].string?.isEmpty == false, what)
+                    #expect((response.headers["allow"] != nil) == (bad.status == 405), what)
                 }
                 for length in [5 << 20, (1 << 20) + 1] {
                     for type in ["application/json", "application/octet-stream"] {
                         let value = [UInt8](repeating: UInt8(ascii: "v"), count: length)
                         let body =
                             type.hasSuffix("json") ? Array(#"{"value":""#.utf8) + value + Array(#""}"#.utf8) : value
-                        let answer = try await server("PUT", "/kv/safe", ["Content-Type": type], body: body)
-                        #expect(answer.status == 413, "\(length) bytes of \(type): \(answer.text)")
-                        #expect(answer.json["outcome"].string == "not_applied")
+                        let response = try await server("PUT", "/kv/safe", ["Content-Type": type], body: body)
+                        #expect(response.status == 413, "\(length) bytes of \(type): \(response.text)")
+                        #expect(response.json["outcome"].string == "not_applied")
                     }
                 }
             }
             for server in cluster.servers() {
-                let answer = try await server.get("/kv/safe")
-                #expect(answer.json["value"].string == "kept")
-                #expect(answer.version == safe.version)
+                let response = try await server.get("/kv/safe")
+                #expect(response.json["value"].string == "kept")
+                #expect(response.version == safe.version)
                 #expect(try await server.get("/readyz").status == 200)
             }
             let keys = try await node.get("/keys").json["keys"].list
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `keys that look like paths are keys, and stay in the data folder`() async throws {
+    @Test func `keys that look like paths are keys, and stay in the data directory`() async throws {
         try await Cluster.with { cluster in
             let longest = String(repeating: "k", count: 480)
             // The text in the request, and the key that it denotes.
@@ -154,7 +154,7 @@ import Testing
 
             for name in cluster.nodes { #expect(await cluster.stop(name) == 0) }
             let find = try await run(
-                "/usr/bin/find", [cluster.folder, "-name", "*escape*"], log: "\(cluster.folder)/find")
+                "/usr/bin/find", [cluster.directory, "-name", "*escape*"], log: "\(cluster.directory)/find")
             for path in find.output.split(separator: "\n") {
                 #expect(path.contains("/data/worker"), "a key's file is outside of the data folders: \(path)")
             }

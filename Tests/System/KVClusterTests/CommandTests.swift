@@ -33,14 +33,14 @@ import Testing
     private func load(_ cluster: Cluster) async throws {
         let servers = cluster.servers().map { "127.0.0.1:\($0.port)" }
         for mix in ["a", "d", "e", "f"] {
-            let file = "\(cluster.folder)/load.json"
+            let file = "\(cluster.directory)/load.json"
             let result = try await run(
                 Executable.path(),
                 ["bench", "cluster"] + servers + [
                     "--mix", mix, "--records", "300", "--connections", "8", "--warm-up", "1", "--seconds", "1",
                     "--check",
                     "--json", file,
-                ], log: "\(cluster.folder)/command")
+                ], log: "\(cluster.directory)/command")
             #expect(
                 result.status == 0 && !result.output.contains("operations failed"), "\(result.output)\(result.errors)")
             let json = try JSON(Array(Data(contentsOf: URL(filePath: file))))
@@ -99,7 +99,7 @@ import Testing
         let wrong = [["put", "only-a-key"], ["get"], ["get", ""], ["frobnicate"], ["put", "a", "b", "--tll", "5"]]
         for arguments in wrong {
             let result = try await run(
-                cluster.executable, arguments, log: "\(cluster.folder)/usage", folder: cluster.folder)
+                cluster.executable, arguments, log: "\(cluster.directory)/usage", directory: cluster.directory)
             #expect(result.status == 64, "\(arguments): \(result.status) \(result.errors)")
             #expect(result.output.isEmpty && !result.errors.isEmpty)
         }

@@ -5,12 +5,12 @@ import Testing
 /// `kv backend compare` as a user runs it.
 @Suite struct CompareCommandTests {
     private static let quick = ["--rounds", "3", "--duration", "1ms"]
-    private let logs: TestFolder
-    private let disk: TestFolder
+    private let logs: TestDirectory
+    private let disk: TestDirectory
 
     init() throws {
-        logs = try TestFolder()
-        disk = try TestFolder()
+        logs = try TestDirectory()
+        disk = try TestDirectory()
         try Data("mine".utf8).write(to: URL(filePath: disk.path + "/data"))
     }
 

@@ -50,12 +50,12 @@ import Testing
         let servers = cluster.servers() + [cluster.controller]
         let unknown = Atomic<Int>(0)
         try await concurrently(0..<200) { index in
-            let answer = try await servers[index % servers.count](
+            let response = try await servers[index % servers.count](
                 "POST", "/kv/counter/increment", ["Content-Type": "application/json"], body: Array(#"{"by":3}"#.utf8))
-            if answer.status == 504 {
+            if response.status == 504 {
                 unknown.add(1, ordering: .relaxed)
             } else {
-                #expect(answer.status == 200, "\(answer.text)")
+                #expect(response.status == 200, "\(response.text)")
             }
         }
         let sum = try await servers[2].get("/kv/counter").json["value"].string.flatMap { Int($0) } ?? 0
@@ -67,9 +67,9 @@ import Testing
         let tag = try #require(try await cluster.node("worker1").put("race", "start").etag)
         let winners = Mutex<[String]>([])
         try await concurrently(0..<24, width: 12) { index in
-            let answer = try await cluster.servers()[index % 4].put("race", "winner-\(index)", ["If-Match": tag])
-            #expect([200, 412].contains(answer.status), "\(answer.text)")
-            if answer.status == 200 { winners.withLock { $0.append("winner-\(index)") } }
+            let response = try await cluster.servers()[index % 4].put("race", "winner-\(index)", ["If-Match": tag])
+            #expect([200, 412].contains(response.status), "\(response.text)")
+            if response.status == 200 { winners.withLock { $0.append("winner-\(index)") } }
         }
         let value = try await cluster.node("worker3").get("/kv/race").json["value"].string
         #expect(winners.withLock { $0 } == [value])
@@ -81,9 +81,9 @@ import Testing
         let raw = ["Content-Type": "application/octet-stream"]
         #expect(try await one("PUT", "/kv/raw", raw, body: bytes).status == 200)
         for server in [four, cluster.controller] {
-            let answer = try await server.get("/kv/raw", ["Accept": "application/octet-stream"])
-            #expect(answer.body == bytes)
-            #expect(answer.headers["content-type"] == "application/octet-stream")
+            let response = try await server.get("/kv/raw", ["Accept": "application/octet-stream"])
+            #expect(response.body == bytes)
+            #expect(response.headers["content-type"] == "application/octet-stream")
             let json = try await server.get("/kv/raw").json
             #expect(json["encoding"].string == "base64")
             #expect(json["value"].string == Data(bytes).base64EncodedString())
@@ -133,10 +133,10 @@ import Testing
                     #"{"op":"put","key":"\#($0)","value":"v-\#($0)"}"#
                 }
                 let body = "{\"operations\":[\(operations.joined(separator: ","))]}"
-                let answer = try await cluster.servers()[chunk % 4](
+                let response = try await cluster.servers()[chunk % 4](
                     "POST", "/batch", ["Content-Type": "application/json"], body: Array(body.utf8))
-                #expect(answer.status == 200)
-                #expect(answer.json["results"].list.filter { $0["status"].integer == 200 }.count == 100)
+                #expect(response.status == 200)
+                #expect(response.json["results"].list.filter { $0["status"].integer == 200 }.count == 100)
             }
             _ = try await cluster.node("worker1")("DELETE", "/kv/k/a/1")
             let expected = keys.filter { $0 != "k/a/1" }.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }

@@ -5,11 +5,11 @@ import Testing
 /// Disks that are full or read-only. Needs mounts, and therefore root on Linux.
 @Suite(.enabled("mounting a file system is not allowed here") { try await Mount.isPossible() })
 struct DiskTests {
-    @Test func `a read-only data folder is refused with the reason`() async throws {
+    @Test func `a read-only data directory is refused with the reason`() async throws {
         var settings = ClusterSettings()
-        settings.folders = ["worker1": "disk"]
+        settings.directories = ["worker1": "disk"]
         try await Cluster.with(settings, starting: false) { cluster in
-            try await Mount.with("ro,mode=700", at: "\(cluster.folder)/disk", in: cluster.folder) {
+            try await Mount.with("ro,mode=700", at: "\(cluster.directory)/disk", in: cluster.directory) {
                 let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
                 #expect(result.status == 1)
                 #expect(
@@ -23,13 +23,13 @@ struct DiskTests {
     func `a full disk costs no acknowledged write and passes when there is room again`(_ backend: String) async throws {
         var settings = ClusterSettings.all(backend)
         settings.replaceAfter = 3_600_000
-        settings.folders = ["worker1": "disk/data"]
+        settings.directories = ["worker1": "disk/data"]
         settings.limits = [
             "worker1": #"{"max_value_bytes": 262144, "journal_segment_bytes": 1048576, "disk_reserve_bytes": 0}"#
         ]
         try await Cluster.with(settings, starting: false) { cluster in
-            let disk = "\(cluster.folder)/disk"
-            try await Mount.with("size=24m,mode=700", at: disk, in: cluster.folder) {
+            let disk = "\(cluster.directory)/disk"
+            try await Mount.with("size=24m,mode=700", at: disk, in: cluster.directory) {
                 try await cluster.start()
                 let log = WriteLog()
                 try await write(200, "before", cluster, log)
@@ -71,11 +71,11 @@ struct DiskTests {
         var settings = ClusterSettings()
         settings.backends = [backend]
         settings.replication = #"{"replicas": 1, "write_quorum": 1, "read_quorum": 1}"#
-        settings.folders = ["worker1": "disk/data"]
+        settings.directories = ["worker1": "disk/data"]
         settings.limits = ["worker1": #"{"journal_segment_bytes": 2097152, "disk_reserve_bytes": 0}"#]
         try await Cluster.with(settings, starting: false) { cluster in
-            let (disk, filler) = ("\(cluster.folder)/disk", "\(cluster.folder)/disk/filler")
-            try await Mount.with("size=64m,nr_inodes=2000,mode=700", at: disk, in: cluster.folder) {
+            let (disk, filler) = ("\(cluster.directory)/disk", "\(cluster.directory)/disk/filler")
+            try await Mount.with("size=64m,nr_inodes=2000,mode=700", at: disk, in: cluster.directory) {
                 try await cluster.start()
                 let server = cluster.node("worker1")
                 let keys = (0..<60).map { "key-\($0)" }
@@ -117,10 +117,10 @@ struct DiskTests {
 
     @Test func `a new node on a full disk waits for room, and starts when there is some`() async throws {
         var settings = ClusterSettings()
-        settings.folders = ["worker1": "disk/data"]
+        settings.directories = ["worker1": "disk/data"]
         try await Cluster.with(settings, starting: false) { cluster in
-            let disk = "\(cluster.folder)/disk"
-            try await Mount.with("size=64m,mode=700", at: disk, in: cluster.folder) {
+            let disk = "\(cluster.directory)/disk"
+            try await Mount.with("size=64m,mode=700", at: disk, in: cluster.directory) {
                 try fill("\(disk)/filler")
                 try cluster.start("controller")
                 for node in cluster.nodes { try cluster.start(node) }
@@ -140,10 +140,10 @@ struct DiskTests {
     func controllerStartsOnAFullDisk(_ backend: String, _ lack: String) async throws {
         var settings = ClusterSettings()
         settings.controllerBackend = backend
-        settings.folders = ["controller": "disk/data"]
+        settings.directories = ["controller": "disk/data"]
         try await Cluster.with(settings, starting: false) { cluster in
-            let (disk, filler) = ("\(cluster.folder)/disk", "\(cluster.folder)/disk/filler")
-            try await Mount.with("size=64m,nr_inodes=2000,mode=700", at: disk, in: cluster.folder) {
+            let (disk, filler) = ("\(cluster.directory)/disk", "\(cluster.directory)/disk/filler")
+            try await Mount.with("size=64m,nr_inodes=2000,mode=700", at: disk, in: cluster.directory) {
                 try await cluster.start()
                 try await eventually("room is kept for a full disk") {
                     FileManager.default.fileExists(atPath: "\(disk)/data/.kv/ballast/piece-25")
@@ -173,17 +173,17 @@ struct DiskTests {
     /// All nodes, or all but one, share a disk that gets nearly full. Writes that need space are rejected early, and
     /// deletes still work.
     @Test(arguments: [0, 1])
-    func `a nearly full disk refuses what grows, takes deletes, and recovers`(_ nodesWithRoom: Int) async throws {
+    func `a nearly full disk refuses what grows, takes deletes, and recovers`(_ nodesWithSpace: Int) async throws {
         var settings = ClusterSettings.all("lmdb")
         settings.replaceAfter = 3_600_000
-        for node in settings.nodes.dropLast(nodesWithRoom) {
-            settings.folders[node] = "disk/\(node)"
+        for node in settings.nodes.dropLast(nodesWithSpace) {
+            settings.directories[node] = "disk/\(node)"
             settings.limits[node] = #"{"journal_segment_bytes": 2097152, "disk_reserve_bytes": 67108864}"#
         }
         try await Cluster.with(settings, starting: false) { cluster in
-            let disk = "\(cluster.folder)/disk"
+            let disk = "\(cluster.directory)/disk"
             // Large enough for all nodes to create their reserves at the same time.
-            try await Mount.with("size=256m,mode=755", at: disk, in: cluster.folder) {
+            try await Mount.with("size=256m,mode=755", at: disk, in: cluster.directory) {
                 try await cluster.start()
                 let (log, server) = (WriteLog(), cluster.node("worker2"))
                 for key in ["one", "two", "three"] { #expect(await log.put(key, "before", to: server) == 200) }
@@ -226,14 +226,14 @@ struct DiskTests {
         try await concurrently(0..<count) { index in
             let (key, value) = ("key-\(index)", "\(word)-\(String(repeating: "x", count: 20_000))")
             log.begin(key, value)
-            let answer = try await servers[index % servers.count].put(key, value, query: "?timeout=2000")
-            let outcome = answer.json["outcome"].string
-            switch answer.status {
+            let response = try await servers[index % servers.count].put(key, value, query: "?timeout=2000")
+            let outcome = response.json["outcome"].string
+            switch response.status {
             case 200: log.acknowledge(key, value)
             case 503, 507:
-                #expect(outcome == "not_applied", "\(answer.text)")
+                #expect(outcome == "not_applied", "\(response.text)")
                 log.notApplied(key, value)
-            default: #expect(answer.status == 504 && outcome == "unknown", "\(answer.text)")
+            default: #expect(response.status == 504 && outcome == "unknown", "\(response.text)")
             }
         }
         print("\(word): \(log.count) writes acknowledged so far")
@@ -241,9 +241,9 @@ struct DiskTests {
     }
 
     /// Uses up all remaining inodes.
-    private func takeInodes(_ folder: String) throws {
+    private func takeInodes(_ directory: String) throws {
         var count = 0
-        while FileManager.default.createFile(atPath: "\(folder)/\(count)", contents: nil) { count += 1 }
+        while FileManager.default.createFile(atPath: "\(directory)/\(count)", contents: nil) { count += 1 }
         try #require(count > 0)
     }
 

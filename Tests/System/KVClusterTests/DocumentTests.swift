@@ -10,13 +10,13 @@ import Testing
         try compare(try await server.get(target), target, type)
     }
 
-    private func compare<Document: Codable>(_ answer: HTTP.Answer, _ target: String, _ type: Document.Type) throws {
+    private func compare<Document: Codable>(_ response: HTTP.Response, _ target: String, _ type: Document.Type) throws {
         let isProblem = type == ProblemDocument.self
-        try #require((answer.status >= 400) == isProblem, "\(target): \(answer.text)")
-        let document = try JSONDecoder().decode(type, from: Data(answer.body))
+        try #require((response.status >= 400) == isProblem, "\(target): \(response.text)")
+        let document = try JSONDecoder().decode(type, from: Data(response.body))
         let again = try JSONSerialization.jsonObject(with: try JSONEncoder().encode(document)) as? NSDictionary
-        let answered = try JSONSerialization.jsonObject(with: Data(answer.body)) as? NSDictionary
-        #expect(again != nil && again == answered, "\(target): \(answer.text)")
+        let responded = try JSONSerialization.jsonObject(with: Data(response.body)) as? NSDictionary
+        #expect(again != nil && again == responded, "\(target): \(response.text)")
     }
 
     @Test func `what servers answer is what its type holds`() async throws {
@@ -25,14 +25,14 @@ import Testing
             try compare(
                 try await node(
                     "PUT", "/kv/k", ["Content-Type": "application/json"], body: Array(#"{"value":"v","ttl":60}"#.utf8)),
-                "a write", WrittenDocument.self)
+                "a write", WriteResultDocument.self)
             try compare(
                 try await node("PUT", "/kv/k?trace=true", ["Content-Type": "text/plain"], body: Array("v".utf8)),
-                "a traced write", WrittenDocument.self)
+                "a traced write", WriteResultDocument.self)
             try compare(
                 try await node(
                     "POST", "/kv/n/increment", ["Content-Type": "application/json"], body: Array(#"{"by":2}"#.utf8)),
-                "a sum", WrittenDocument.self)
+                "a sum", WriteResultDocument.self)
             try await compare(node, "/kv/k", EntryDocument.self)
             try await compare(node, "/kv/absent", ProblemDocument.self)
             try await compare(node, "/keys?limit=1&values=true", KeysDocument.self)

@@ -13,22 +13,23 @@ import Testing
         // These nodes share their threads with the other tests, so they must count among the running clusters.
         await ClusterSlots.shared.take()
         defer { Task { await ClusterSlots.shared.giveBack() } }
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let members = ["a", "b", "c"].map {
             StoreNode.Member($0, port: Ports.free(), peerPort: Ports.free(), controlPort: Ports.free())
         }
         var logger = Logger(label: "test")
         logger.logLevel = .error
         let backends: [StoreNode.Backend] = [
-            .lmdb("\(folder.path)/a"), .sqlite("\(folder.path)/b"), .file("\(folder.path)/c"),
+            .lmdb("\(directory.path)/a"), .sqlite("\(directory.path)/b"), .file("\(directory.path)/c"),
         ]
         let nodes = try zip(members, backends).map { member, backend in
             try StoreNode(
-                member.name, backend: backend, members: members, securityDirectory: "\(folder.path)/security",
+                member.name, backend: backend, members: members, securityDirectory: "\(directory.path)/security",
                 settings: ["cluster.partitions": 8], logger: logger)
         }
-        try nodes[0].configurationJSON.write(toFile: "\(folder.path)/cluster.json", atomically: true, encoding: .utf8)
-        let command = Command(folder: folder.path, port: members[1].controlPort)
+        try nodes[0].configurationJSON.write(
+            toFile: "\(directory.path)/cluster.json", atomically: true, encoding: .utf8)
+        let command = Command(directory: directory.path, port: members[1].controlPort)
         try await command.run("security", "init", "--config", "cluster.json")
 
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -52,7 +53,8 @@ import Testing
 
         let token = try await command.run("security", "add", "reader", "--rights", "read")
         let access = try Access(
-            token: token.trimmingCharacters(in: .whitespacesAndNewlines), authority: "\(command.folder)/security/ca.crt"
+            token: token.trimmingCharacters(in: .whitespacesAndNewlines),
+            authority: "\(command.directory)/security/ca.crt"
         )
         let reader = try StoreClient("127.0.0.1:\(command.port)", access: access)
         try await eventually("the token is known") { try await reader.get("app/key") != nil }
@@ -63,17 +65,18 @@ import Testing
     }
 
     private struct Command {
-        let folder: String
+        let directory: String
         let port: Int
 
         @discardableResult func run(_ arguments: String...) async throws -> String {
             var environment = Executable.environment
-            if let token = FileManager.default.contents(atPath: "\(folder)/security/admin.token") {
+            if let token = FileManager.default.contents(atPath: "\(directory)/security/admin.token") {
                 environment["KV_TOKEN"] = String(decoding: token, as: UTF8.self).trimmingCharacters(in: .newlines)
                 (environment["KV_URL"], environment["KV_CA"]) = ("https://127.0.0.1:\(port)", "security/ca.crt")
             }
             let result = try await KVClusterTests.run(
-                Executable.path(), arguments, log: "\(folder)/command", folder: folder, environment: environment)
+                Executable.path(), arguments, log: "\(directory)/command", directory: directory,
+                environment: environment)
             guard result.status == 0 else { throw TestFailure(what: "kv \(arguments) succeeds: \(result.errors)") }
             return result.output
         }

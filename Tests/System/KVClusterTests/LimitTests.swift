@@ -34,7 +34,7 @@ private let prlimit = "/usr/bin/prlimit"
     private func limit(_ node: String, of cluster: Cluster, to bytes: String) async throws {
         let process = try #require(cluster.process(node))
         let tool = try TestProcess(
-            prlimit, ["--pid", "\(process.id)", "--fsize=\(bytes):"], log: "\(cluster.folder)/prlimit")
+            prlimit, ["--pid", "\(process.id)", "--fsize=\(bytes):"], log: "\(cluster.directory)/prlimit")
         #expect(await tool.ending == 0)
     }
 }

@@ -11,7 +11,7 @@ import Testing
         return settings
     }
 
-    private func path(_ name: String, _ cluster: Cluster) -> String { "\(cluster.folder)/data/worker1/\(name)" }
+    private func path(_ name: String, _ cluster: Cluster) -> String { "\(cluster.directory)/data/worker1/\(name)" }
 
     private func exists(_ name: String, _ cluster: Cluster) -> Bool {
         FileManager.default.fileExists(atPath: path(name, cluster))

@@ -21,7 +21,7 @@ import Testing
 
     /// Makes the directory look like that of a backend which this binary does not have.
     private func retireBackend(of node: String, _ cluster: Cluster) throws {
-        let marker = "\(cluster.folder)/data/\(node)/.kv/backend"
+        let marker = "\(cluster.directory)/data/\(node)/.kv/backend"
         let text = try String(contentsOfFile: marker, encoding: .utf8).replacing(/backend \w+/, with: "backend retired")
         try text.write(toFile: marker, atomically: true, encoding: .utf8)
     }
@@ -43,7 +43,7 @@ import Testing
                 }
                 let events = try await cluster.events(about: name)
                 #expect(events.contains("backend_change_finished") && !events.contains("node_replaced"))
-                let files = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/data/\(name)")
+                let files = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/data/\(name)")
                 #expect(files.sorted() == [".backend-type", ".kv", "data.mdb", "lock.mdb"])
             }
             try await works(cluster, log, at: "worker2")
@@ -82,7 +82,7 @@ import Testing
             }
             #expect(try await cluster.events(about: "worker2").contains("node_replaced"))
             try await works(cluster, log, at: "worker2")
-            let aside = "\(cluster.folder)/data/worker2/.kv-old-retired"
+            let aside = "\(cluster.directory)/data/worker2/.kv-old-retired"
             #expect(try FileManager.default.contentsOfDirectory(atPath: aside).contains { $0.hasPrefix("key-") })
         }
     }
@@ -100,7 +100,7 @@ import Testing
             try await eventually("worker2 says what it waits for") {
                 cluster.log("worker2").contains("worker1, which holds partition")
             }
-            let content = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/data/worker2")
+            let content = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/data/worker2")
             #expect(content.contains { $0.hasPrefix("key-") })
             #expect(!content.contains(".kv-old-retired"))
             try cluster.start("worker1")
@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test func `a snapshot of a cluster is restored into one of another shape`() async throws {
-        let (file, content) = (try TestFolder(in: TestFolder.buildDirectory), WriteLog())
+        let (file, content) = (try TestDirectory(in: TestDirectory.buildDirectory), WriteLog())
         defer { file.remove() }
         let path = "\(file.path)/all.kvsnap"
         var fingerprint = ""
@@ -157,8 +157,8 @@ import Testing
             fingerprint = try #require(try JSON(Array(inspected.output.utf8))["content"].string)
 
             #expect(await cluster.stop("worker1") == 0)
-            let folder = try await cluster.command("snapshot", "save", "--folder", "data/worker1", path + ".folder")
-            #expect(folder.status == 0, "\(folder.errors)")
+            let directory = try await cluster.command("snapshot", "save", "--folder", "data/worker1", path + ".folder")
+            #expect(directory.status == 0, "\(directory.errors)")
             let keys = try await cluster.command("snapshot", "inspect", "--keys", path + ".folder")
             #expect(keys.output.contains("key-"), "\(keys.errors)")
 

@@ -4,12 +4,12 @@ import Testing
 
 /// Lost and restored data directories in a running cluster, and the commands that recover from that.
 @Suite struct RecoveryTests {
-    @Test func `a controller without its folder stops nobody, and learns the cluster from its nodes`() async throws {
+    @Test func `a controller without its directory stops nobody, and learns the cluster from its nodes`() async throws {
         try await Cluster.with { cluster in
             let log = WriteLog()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker1")) == 200) }
             await cluster.kill("controller")
-            try FileManager.default.removeItem(atPath: "\(cluster.folder)/data/controller")
+            try FileManager.default.removeItem(atPath: "\(cluster.directory)/data/controller")
             try cluster.start("controller")
             try await needsRecovery(cluster)
             for index in 0..<40 { #expect(await log.put("key-\(index)", "again", to: cluster.node("worker2")) == 200) }
@@ -36,7 +36,7 @@ import Testing
         settings.backends = ["file", "sqlite", "lmdb"]
         try await Cluster.with(settings) { cluster in
             let names = cluster.nodes + ["controller"]
-            let (data, copies) = ("\(cluster.folder)/data", "\(cluster.folder)/copies")
+            let (data, copies) = ("\(cluster.directory)/data", "\(cluster.directory)/copies")
             for index in 0..<40 {
                 #expect(try await cluster.node("worker1").put("key-\(index)", "evening").status == 200)
             }
@@ -74,16 +74,16 @@ import Testing
     @Test func `a node that was put back alone gets everything from the others`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
-            let data = "\(cluster.folder)/data/worker1"
+            let data = "\(cluster.directory)/data/worker1"
             for index in 0..<40 { #expect(await log.put("key-\(index)", "old", to: cluster.node("worker2")) == 200) }
             #expect(await cluster.stop("worker1") == 0)
-            try await copy(data, to: "\(cluster.folder)/copy")
+            try await copy(data, to: "\(cluster.directory)/copy")
             try cluster.start("worker1")
             try await cluster.healthy()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "new", to: cluster.node("worker2")) == 200) }
             #expect(await cluster.stop("worker1") == 0)
             try FileManager.default.removeItem(atPath: data)
-            try await copy("\(cluster.folder)/copy", to: data)
+            try await copy("\(cluster.directory)/copy", to: data)
             try cluster.start("worker1")
             try await eventually("what the copy held is set aside") {
                 try FileManager.default.contentsOfDirectory(atPath: data).contains(".kv-old-file")

@@ -6,7 +6,7 @@ import Testing
 @Suite struct SecurityTests {
     @Test func `a secured cluster serves who has a token, and nobody else`() async throws {
         var settings = ClusterSettings()
-        settings.securityFolder = "security"
+        settings.securityDirectory = "security"
         try await Cluster.with(settings, starting: false) { cluster in
             let made = try await command(cluster, ["security", "init", "--config", cluster.configuration])
             #expect(made.status == 0 && made.errors.contains("admin.token"), "\(made.errors)")
@@ -14,8 +14,8 @@ import Testing
             #expect(again.status == 0 && !again.errors.contains("created"), "\(again.errors)")
 
             let up = try TestProcess(
-                cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.folder)/up",
-                folder: cluster.folder)
+                cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.directory)/up",
+                directory: cluster.directory)
             do {
                 try await eventually("the cluster is healthy", within: .seconds(60)) {
                     try #require(up.isRunning)
@@ -80,10 +80,10 @@ import Testing
     /// Tokens appear only in the files meant for them, and not in any log or record.
     private func tellsNoSecret(_ cluster: Cluster) throws {
         let secret = Data(try secret(cluster).split(separator: ".")[1].utf8)
-        let files = try #require(FileManager.default.enumerator(atPath: cluster.folder))
+        let files = try #require(FileManager.default.enumerator(atPath: cluster.directory))
         var count = 0
         for case let name as String in files where !name.hasSuffix("admin.token") {
-            guard let content = FileManager.default.contents(atPath: "\(cluster.folder)/\(name)") else { continue }
+            guard let content = FileManager.default.contents(atPath: "\(cluster.directory)/\(name)") else { continue }
             count += 1
             #expect(content.range(of: secret) == nil, "\(name) holds a token")
         }
@@ -91,7 +91,7 @@ import Testing
     }
 
     private func secret(_ cluster: Cluster) throws -> String {
-        try String(contentsOfFile: "\(cluster.folder)/security/admin.token", encoding: .utf8)
+        try String(contentsOfFile: "\(cluster.directory)/security/admin.token", encoding: .utf8)
             .trimmingCharacters(in: .whitespacesAndNewlines)
     }
 
@@ -99,7 +99,7 @@ import Testing
         _ cluster: Cluster, _ arguments: [String], _ variables: [String: String] = [:]
     ) async throws -> CommandResult {
         try await run(
-            cluster.executable, arguments, log: "\(cluster.folder)/command", folder: cluster.folder,
+            cluster.executable, arguments, log: "\(cluster.directory)/command", directory: cluster.directory,
             environment: Executable.environment.merging(variables) { $1 })
     }
 

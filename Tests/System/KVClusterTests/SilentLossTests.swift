@@ -13,7 +13,7 @@ import Testing
 
     /// Returns the data directory of the stopped worker1.
     private func fillAndStop(_ cluster: Cluster) async throws -> String {
-        let directory = "\(cluster.folder)/data/worker1"
+        let directory = "\(cluster.directory)/data/worker1"
         for key in ["lost", "kept"] {
             #expect(try await cluster.node("worker1").put(key, "value").status == 200)
             try await eventually("it is flushed") { FileManager.default.fileExists(atPath: "\(directory)/\(key)") }

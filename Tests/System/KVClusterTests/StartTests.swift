@@ -18,8 +18,9 @@ import Testing
             ]
             for command in commands {
                 let result = try await run(
-                    cluster.executable, command + ["--config", cluster.configuration], log: "\(cluster.folder)/command",
-                    folder: cluster.folder, within: .seconds(30))
+                    cluster.executable, command + ["--config", cluster.configuration],
+                    log: "\(cluster.directory)/command",
+                    directory: cluster.directory, within: .seconds(30))
                 #expect(result.status == 1, "\(command): \(result.errors)")
                 for expected in [
                     "$.cluster.hartbeat_ms", "did you mean \"heartbeat_ms\"?", "$.cluster.partitions", "power of two",
@@ -27,9 +28,9 @@ import Testing
                     "did you mean \"file\"?", "cluster.json:",
                 ] { #expect(result.errors.contains(expected), "\(expected) is not in: \(result.errors)") }
             }
-            #expect(!FileManager.default.fileExists(atPath: "\(cluster.folder)/data"))
+            #expect(!FileManager.default.fileExists(atPath: "\(cluster.directory)/data"))
 
-            let absent = try await cluster.failing("up", "--config", "\(cluster.folder)/absent.json")
+            let absent = try await cluster.failing("up", "--config", "\(cluster.directory)/absent.json")
             #expect(absent.status == 1 && absent.errors.contains("absent.json"))
             try "{\"cluster\": {\n  \"name\" 1}}".write(
                 toFile: cluster.configuration, atomically: true, encoding: .utf8)
@@ -49,8 +50,9 @@ import Testing
                 let holder = try #require(Listener(port))
                 defer { holder.close() }
                 let result = try await run(
-                    cluster.executable, command + ["--config", cluster.configuration], log: "\(cluster.folder)/command",
-                    folder: cluster.folder, within: .seconds(30))
+                    cluster.executable, command + ["--config", cluster.configuration],
+                    log: "\(cluster.directory)/command",
+                    directory: cluster.directory, within: .seconds(30))
                 #expect(result.status == 1, "\(command): \(result.errors)")
                 #expect(result.errors.contains("127.0.0.1:\(port)"), "\(result.errors)")
                 #expect(result.errors.contains("in use"), "\(result.errors)")
@@ -60,16 +62,16 @@ import Testing
         }
     }
 
-    @Test func `a damaged controller's folder leads to the nodes, which know what was in it`() async throws {
+    @Test func `a corrupt controller's directory leads to the nodes, which know what was in it`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             #expect(await cluster.stop("controller") == 0)
-            try Data("noise".utf8).write(to: URL(fileURLWithPath: "\(cluster.folder)/data/controller/.kv/backend"))
+            try Data("noise".utf8).write(to: URL(fileURLWithPath: "\(cluster.directory)/data/controller/.kv/backend"))
             let result = try await cluster.failing("controller", "--config", cluster.configuration)
             #expect(result.status == 1 && result.errors.contains("kv recover"), "\(result.errors)")
         }
     }
 
-    @Test func `a data folder serves one process, one node, one backend and one cluster`() async throws {
+    @Test func `a data directory serves one process, one node, one backend and one cluster`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker1")) == 200) }
@@ -96,8 +98,8 @@ import Testing
     /// `MovingDataTests`.
     private func otherBackend(_ cluster: Cluster) async throws {
         let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
-        let path = "\(cluster.folder)/other.json"
-        let data = "\(cluster.folder)/data/worker1"
+        let path = "\(cluster.directory)/other.json"
+        let data = "\(cluster.directory)/data/worker1"
         let backends = [
             ("\"type\": \"lmdb\"", "data directory is in use"),
             ("\"type\": \"memory\"", "allow_volatile_storage"),
@@ -122,13 +124,13 @@ import Testing
         }
 
         try FileManager.default.createDirectory(
-            atPath: "\(cluster.folder)/documents", withIntermediateDirectories: true,
+            atPath: "\(cluster.directory)/documents", withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
-        try "mine".write(toFile: "\(cluster.folder)/documents/letter", atomically: true, encoding: .utf8)
+        try "mine".write(toFile: "\(cluster.directory)/documents/letter", atomically: true, encoding: .utf8)
         let foreign = try await cluster.failing(
             "node", "--name", "worker1", "--config", cluster.configuration, "--data", "documents")
         #expect(foreign.status == 1 && foreign.errors.contains("letter"), "\(foreign.errors)")
-        #expect(try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/documents") == ["letter"])
+        #expect(try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/documents") == ["letter"])
     }
 
     /// Starts worker1 and worker2 on each other's directories.
@@ -137,19 +139,19 @@ import Testing
             "node", "--name", "worker2", "--config", cluster.configuration, "--data", "data/worker1")
         #expect(flag.status == 1 && flag.errors.contains("is already used at"), "\(flag.errors)")
 
-        try swapFolders(cluster)
+        try swapDirectories(cluster)
         for (name, owner) in [("worker1", "worker2"), ("worker2", "worker1")] {
             let result = try await cluster.failing("node", "--name", name, "--config", cluster.configuration)
             #expect(result.status == 1)
             #expect(result.errors.contains("belongs to node '\(owner)', not to '\(name)'"), "\(result.errors)")
         }
-        try swapFolders(cluster)
+        try swapDirectories(cluster)
         try cluster.start("worker1")
         try cluster.start("worker2")
     }
 
-    private func swapFolders(_ cluster: Cluster) throws {
-        let data = "\(cluster.folder)/data"
+    private func swapDirectories(_ cluster: Cluster) throws {
+        let data = "\(cluster.directory)/data"
         let moves = [("worker1", "other"), ("worker2", "worker1"), ("other", "worker2")]
         for (from, to) in moves { try FileManager.default.moveItem(atPath: "\(data)/\(from)", toPath: "\(data)/\(to)") }
     }
@@ -157,7 +159,7 @@ import Testing
     /// All nodes but worker1 lose their data, and so does the controller. The data of worker1 may then be all that is
     /// left.
     private func otherCluster(_ cluster: Cluster) async throws {
-        let data = "\(cluster.folder)/data"
+        let data = "\(cluster.directory)/data"
         for name in cluster.nodes + ["controller"] { #expect(await cluster.stop(name) == 0) }
         for name in cluster.nodes.dropFirst() + ["controller"] {
             try FileManager.default.removeItem(atPath: "\(data)/\(name)")
@@ -177,7 +179,7 @@ import Testing
         #expect(old.contains { $0.hasPrefix("key-") }, "the old cluster's data is gone")
 
         #expect(await cluster.stop("worker1") == 0)
-        try FileManager.default.moveItem(atPath: "\(data)/worker1", toPath: "\(cluster.folder)/kept")
+        try FileManager.default.moveItem(atPath: "\(data)/worker1", toPath: "\(cluster.directory)/kept")
         try cluster.start("worker1")
         try await cluster.healthy()
         #expect(try await cluster.node("worker2").get("/kv/key-1").status == 404)

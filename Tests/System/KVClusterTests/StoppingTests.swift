@@ -67,15 +67,15 @@ import Testing
         for attempt in 0..<3 {
             let server = addresses[(turn + attempt) % addresses.count]
             do {
-                let answer = isRead ? try await server.get("/kv/\(key)") : try await server.put(key, "\(turn)")
-                switch answer.status {
+                let response = isRead ? try await server.get("/kv/\(key)") : try await server.put(key, "\(turn)")
+                switch response.status {
                 case 200:
                     if !isRead { log.acknowledge(key, "\(turn)") }
                     return nil
                 case 404 where isRead: return nil
-                case 503 where answer.json["outcome"].string != "unknown":
-                    refusals.append("\(server.port): \(answer.text)")
-                default: return "\(isRead ? "GET" : "PUT") \(server.port): \(answer.status) \(answer.text)"
+                case 503 where response.json["outcome"].string != "unknown":
+                    refusals.append("\(server.port): \(response.text)")
+                default: return "\(isRead ? "GET" : "PUT") \(server.port): \(response.status) \(response.text)"
                 }
             } catch {
                 // A client that cannot connect has sent nothing, but a truncated response leaves a write's outcome

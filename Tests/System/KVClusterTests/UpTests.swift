@@ -11,7 +11,7 @@ import Testing
             do {
                 try await runs(cluster, up)
                 try await startsWhatDied(cluster, up)
-                try await refusesASecond(cluster)
+                try await rejectsASecond(cluster)
                 #expect(try await cluster.controller.get("/kv/kept").json["value"].string == "value")
                 try await stops(cluster, up)
             } catch {
@@ -33,12 +33,14 @@ import Testing
             let holder = try #require(Listener(cluster.addresses.listen[2]))
             defer { holder.close() }
             let result = try await run(
-                cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.folder)/up",
-                folder: cluster.folder)
+                cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.directory)/up",
+                directory: cluster.directory)
             #expect(result.status == 1)
             #expect(result.errors.contains("127.0.0.1:\(cluster.addresses.listen[2]) is in use"))
             #expect(result.errors.contains("worker3"))
-            for folder in cluster.nodes { #expect(running(cluster, folder) == nil, "\(folder) was left running") }
+            for directory in cluster.nodes {
+                #expect(running(cluster, directory) == nil, "\(directory) was left running")
+            }
         }
     }
 
@@ -50,18 +52,20 @@ import Testing
             #expect(taken.status == 1 && taken.errors.hasPrefix("kv: cannot start controller: "), "\(taken.errors)")
 
             try FileManager.default.createDirectory(
-                atPath: "\(cluster.folder)/data/worker3", withIntermediateDirectories: true,
+                atPath: "\(cluster.directory)/data/worker3", withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o755])
             let open = try await cluster.failing("up", "--config", cluster.configuration)
             #expect(open.status == 1 && open.errors.contains("accessible to other users"), "\(open.errors)")
-            for folder in cluster.nodes { #expect(running(cluster, folder) == nil, "\(folder) was left running") }
+            for directory in cluster.nodes {
+                #expect(running(cluster, directory) == nil, "\(directory) was left running")
+            }
         }
     }
 
     private func start(_ cluster: Cluster) throws -> TestProcess {
         try TestProcess(
-            cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.folder)/up",
-            folder: cluster.folder)
+            cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.directory)/up",
+            directory: cluster.directory)
     }
 
     private func runs(_ cluster: Cluster, _ up: TestProcess) async throws {
@@ -91,7 +95,7 @@ import Testing
         }
     }
 
-    private func refusesASecond(_ cluster: Cluster) async throws {
+    private func rejectsASecond(_ cluster: Cluster) async throws {
         let second = try await cluster.failing("up", "--config", cluster.configuration)
         #expect(second.status == 1)
         #expect(second.errors.contains("this cluster is already running"), "\(second.errors)")
@@ -108,7 +112,7 @@ import Testing
 
     /// The process that has this data directory open, according to its lock file.
     private func running(_ cluster: Cluster, _ name: String) -> pid_t? {
-        let lock = "\(cluster.folder)/data/\(name)/.kv/lock"
+        let lock = "\(cluster.directory)/data/\(name)/.kv/lock"
         guard let data = FileManager.default.contents(atPath: lock) else { return nil }
         let text = String(decoding: data, as: UTF8.self)
         guard let process = pid_t(text.trimmingCharacters(in: .whitespacesAndNewlines)) else { return nil }

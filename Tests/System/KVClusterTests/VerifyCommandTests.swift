@@ -4,12 +4,12 @@ import Testing
 
 /// The case of `kv backend verify` that runs a real node.
 @Suite struct VerifyCommandTests {
-    private let logs: TestFolder
-    private let disk: TestFolder
+    private let logs: TestDirectory
+    private let disk: TestDirectory
 
     init() throws {
-        logs = try TestFolder()
-        disk = try TestFolder()
+        logs = try TestDirectory()
+        disk = try TestDirectory()
     }
 
     private var command: [String] { ["backend", "verify", "--path", disk.path, "--only", "real node"] }

@@ -21,16 +21,16 @@ import Testing
             #expect((put.json["acks"].integer ?? 0) >= 2)
 
             for server in cluster.servers() + [cluster.controller] {
-                let answer = try await server.get("/kv/mykey")
-                #expect(answer.status == 200)
-                #expect(answer.text.contains(#""value":"myvalue""#))
-                #expect(answer.version == put.version && answer.version == answer.json["version"].string)
-                #expect(answer.headers["kv-served-by"] != nil)
-                #expect(answer.headers["kv-leader"] != nil)
+                let response = try await server.get("/kv/mykey")
+                #expect(response.status == 200)
+                #expect(response.text.contains(#""value":"myvalue""#))
+                #expect(response.version == put.version && response.version == response.json["version"].string)
+                #expect(response.headers["kv-served-by"] != nil)
+                #expect(response.headers["kv-leader"] != nil)
             }
             for member in members {
                 try await eventually("\(member) shows the value as a file", within: .seconds(10)) {
-                    FileManager.default.contents(atPath: "\(cluster.folder)/data/\(member)/mykey")
+                    FileManager.default.contents(atPath: "\(cluster.directory)/data/\(member)/mykey")
                         == Data("myvalue".utf8)
                 }
             }
@@ -111,22 +111,22 @@ import Testing
             for attempt in 0..<6 {
                 let value = "attempt-\(attempt)"
                 log.begin("mykey", value)
-                let answer = try await left[attempt % left.count].put("mykey", value, query: "?timeout=1000")
-                let outcome = answer.json["outcome"].string
-                #expect(answer.headers["content-type"] == "application/problem+json")
+                let response = try await left[attempt % left.count].put("mykey", value, query: "?timeout=1000")
+                let outcome = response.json["outcome"].string
+                #expect(response.headers["content-type"] == "application/problem+json")
                 // A write that the leader began before it noticed has an unknown outcome. All later writes are
                 // rejected.
                 #expect(
-                    (answer.status == 503 && outcome == "not_applied")
-                        || (answer.status == 504 && outcome == "unknown"), "\(answer.text)")
+                    (response.status == 503 && outcome == "not_applied")
+                        || (response.status == 504 && outcome == "unknown"), "\(response.text)")
                 if outcome == "not_applied" { log.notApplied("mykey", value) }
                 let read = try await left[attempt % left.count].get("/kv/mykey?timeout=1000")
                 #expect([503, 504].contains(read.status), "\(read.text)")
             }
             try await eventually("writes are refused before they begin") {
-                let answer = try await left[0].put("mykey", "refused", query: "?timeout=1000")
-                return answer.status == 503 && answer.json["outcome"].string == "not_applied"
-                    && answer.headers["retry-after"] != nil
+                let response = try await left[0].put("mykey", "refused", query: "?timeout=1000")
+                return response.status == 503 && response.json["outcome"].string == "not_applied"
+                    && response.headers["retry-after"] != nil
             }
 
             for member in members.dropFirst() { try cluster.start(member) }
@@ -134,9 +134,9 @@ import Testing
             let first = try await cluster.node("worker1").get("/kv/mykey")
             #expect(log.allows("mykey", first.json["value"].string), "\(first.text)")
             for server in cluster.servers() {
-                let answer = try await server.get("/kv/mykey")
-                #expect(answer.json["value"] == first.json["value"])
-                #expect(answer.etag == first.etag)
+                let response = try await server.get("/kv/mykey")
+                #expect(response.json["value"] == first.json["value"])
+                #expect(response.etag == first.etag)
             }
             try await eventually("the members agree") { try await cluster.agrees("mykey") }
             #expect(await log.put("mykey", "new", to: cluster.node("worker2")) == 200)

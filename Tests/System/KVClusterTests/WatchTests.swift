@@ -8,7 +8,7 @@ import Testing
             #expect(try await cluster.command("put", "watched/old", "before").status == 0)
             let url = "http://127.0.0.1:\(cluster.addresses.controller)"
             let watch = try TestProcess(
-                cluster.executable, ["watch", "watched/", "--url", url], log: "\(cluster.folder)/watch")
+                cluster.executable, ["watch", "watched/", "--url", url], log: "\(cluster.directory)/watch")
             try await eventually("it watches") { watch.errors.contains("watching") }
             let keys = (0..<24).map { "watched/\($0)" }
             let victims = cluster.nodes.prefix(2)

@@ -29,7 +29,7 @@ import Testing
                             var result = BenchResult()
                             result.operations = 1000 * round
                             result.seconds = Double(number + 1)
-                            result.processorSeconds = result.seconds / 2
+                            result.cpuSeconds = result.seconds / 2
                             result.latency.record(UInt64(1000 * round), count: 1000)
                             if mix == .load { (result.bytesStored, result.bytesWritten) = (100, 250) }
                             report.add(result, BenchCell(size: size, mix: mix, writers: writers), contender.name)
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test("medians, spreads and ratios are those of the rounds")
-    func figures() throws {
+    func metrics() throws {
         let report = try BenchReportTests.report()
         let rows = report.rows(of: report.cells[0])
         #expect(rows[0].rate == BenchSpread([1000, 2000, 3000]))
@@ -108,11 +108,11 @@ import Testing
 
     @Test("disk space is reported per stored key, with a pointer to the command for choosing")
     func bytesPerKey() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         var plan = BenchRunnerTests.tinyPlan
         (plan.mixes, plan.sizes, plan.writers, plan.rounds, plan.operations) = ([.load], [100], [8], 1, 16)
-        let contender = BenchContender(engine: try BackendRegistry.factory(type: "file"), baseline: nil)
-        let report = try BenchRunner(plan, [contender], folder: folder.path).run()
+        let contender = BenchContender(backend: try BackendRegistry.factory(type: "file"), baseline: nil)
+        let report = try BenchRunner(plan, [contender], directory: directory.path).run()
         let result = try JSON(Array(report.json()))["results"].list[0]
         #expect(result["stored_keys"].integer == 16)
         #expect(try result["disk_bytes_per_key"].integer == #require(result["disk_bytes"].integer) / 16)

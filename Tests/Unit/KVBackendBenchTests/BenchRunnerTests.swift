@@ -14,8 +14,8 @@ import Testing
         .filter { $0 != "memory" && $0 != "rocksdb" }
 
     static func contenders(_ type: String) throws -> [BenchContender] {
-        let raw = Baselines.of(engine: type)
-        return [BenchContender(engine: try BackendRegistry.factory(type: type), baseline: raw.first?.name)] + raw
+        let raw = Baselines.of(backend: type)
+        return [BenchContender(backend: try BackendRegistry.factory(type: type), baseline: raw.first?.name)] + raw
     }
 
     static var tinyPlan: BenchPlan {
@@ -25,13 +25,14 @@ import Testing
         return plan
     }
 
-    @Test("a tiny comparison measures every cell of an engine and its baselines", arguments: durable)
+    @Test("a tiny comparison measures every cell of a backend and its baselines", arguments: durable)
     func everyCell(type: String) throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let contenders = try BenchRunnerTests.contenders(type)
         #expect(contenders.map(\.name) == [type, "raw-\(type)", "checked-\(type)"])
         var labels = 0
-        let report = try BenchRunner(BenchRunnerTests.tinyPlan, contenders, folder: folder.path).run { _ in labels += 1
+        let report = try BenchRunner(BenchRunnerTests.tinyPlan, contenders, directory: directory.path).run { _ in
+            labels += 1
         }
         #expect(report.cells.count == 2 * 2 * BenchMix.allCases.count)
         #expect(labels == report.cells.count * contenders.count * 2 + 1)
@@ -47,19 +48,19 @@ import Testing
             #expect(report.timeRatio(rows[0]) != nil)
             #expect(report.timeRatio(rows[1]) == nil)
         }
-        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [], "folders are removed")
+        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [], "folders are removed")
     }
 
-    @Test("an engine and its baseline read what the other wrote", arguments: durable)
+    @Test("a backend and its baseline read what the other wrote", arguments: durable)
     func sameLayout(type: String) throws {
         let contenders = try BenchRunnerTests.contenders(type)
         // A database of the raw calls has only the table that is measured, so another baseline reads it.
         let last = type == "sqlite" ? contenders[2] : contenders[0]
         for (writer, reader) in [(contenders[0], contenders[1]), (contenders[1], last)] {
-            let folder = try TestFolder()
+            let directory = try TestDirectory()
             let keys = BenchKeys(count: 100)
             var expected: [Record] = []
-            let target = try writer.open(folder.path)
+            let target = try writer.open(directory.path)
             let batch = keys.keys.indices.map { index -> StorageOperation in
                 let value = [UInt8](repeating: UInt8(index), count: index * 13)
                 let version = Version(ballot: Ballot(counter: 3, node: NodeID(2)), sequence: UInt64(index + 1))
@@ -71,7 +72,7 @@ import Testing
             for operation in batch[50...] { try target.apply([operation]) }
             try target.apply([.purge(keys.partitions[7], keys.keys[7])])
             try target.close()
-            let other = try reader.open(folder.path)
+            let other = try reader.open(directory.path)
             do {
                 let handle = try other.reader()
                 for index in keys.keys.indices {
@@ -85,22 +86,22 @@ import Testing
 
     @Test("a contender that loses writes is found out")
     func lossy() throws {
-        let folder = try TestFolder()
-        let engine = try BackendRegistry.factory(type: "memory")
+        let directory = try TestDirectory()
+        let backend = try BackendRegistry.factory(type: "memory")
         let lossy = BenchContender(name: "lossy", baseline: nil, summary: "forgets every tenth batch") {
             path throws(StorageError) in
-            try LossyTarget(engine.open(BackendContext(path: path, partitions: BenchKeys.partitions)))
+            try LossyTarget(backend.open(BackendContext(path: path, partitions: BenchKeys.partitions)))
         }
         var plan = BenchRunnerTests.tinyPlan
         plan.mixes = [.load, .overwrite]
-        let runner = try BenchRunner(plan, [lossy], folder: folder.path)
+        let runner = try BenchRunner(plan, [lossy], directory: directory.path)
         #expect(throws: StorageError.self) { try runner.run() }
-        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
+        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
-    @Test("a store that can't be made anew is closed once, and every folder removed")
+    @Test("a store that can't be made anew is closed once, and every directory removed")
     func opensOnce() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let counts = TargetCounts()
         let once = BenchContender(name: "once", baseline: nil, summary: "opens once") { path throws(StorageError) in
             guard counts.opened.add(1, ordering: .relaxed).oldValue == 0 else {
@@ -108,24 +109,24 @@ import Testing
             }
             return CountingTarget(try BenchRunnerTests.memory(path), counts)
         }
-        #expect(try failure([once], folder)?.code == .full)
+        #expect(try failure([once], directory)?.code == .full)
         #expect(counts.closed.load(ordering: .relaxed) == 1)
-        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
+        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
-    @Test("a store that can't be opened leaves no folder")
+    @Test("a store that can't be opened leaves no directory")
     func neverOpens() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let never = BenchContender(name: "never", baseline: nil, summary: "") { _ throws(StorageError) in
             throw StorageError(.full, "there is no room")
         }
-        #expect(try failure([never], folder)?.code == .full)
-        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
+        #expect(try failure([never], directory)?.code == .full)
+        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
-    @Test("every store is closed and every folder removed, although the first can't be closed")
+    @Test("every store is closed and every directory removed, although the first can't be closed")
     func failsToClose() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let counts = [TargetCounts(), TargetCounts()]
         let contenders = ["first", "second"].enumerated().map { number, name in
             BenchContender(name: name, baseline: nil, summary: "") { path throws(StorageError) in
@@ -134,9 +135,9 @@ import Testing
                     try BenchRunnerTests.memory(path), counts[number], failsAtClose: number == 0 ? 2 : nil)
             }
         }
-        #expect(try failure(contenders, folder)?.code == .io)
+        #expect(try failure(contenders, directory)?.code == .io)
         for count in counts { #expect(count.closed.load(ordering: .relaxed) == 2) }
-        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
+        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
     private static func memory(_ path: String) throws(StorageError) -> any StorageBackend {
@@ -145,20 +146,20 @@ import Testing
     }
 
     /// The error with which a comparison of one load fails.
-    private func failure(_ contenders: [BenchContender], _ folder: TestFolder) throws -> StorageError? {
+    private func failure(_ contenders: [BenchContender], _ directory: TestDirectory) throws -> StorageError? {
         var plan = BenchRunnerTests.tinyPlan
         (plan.mixes, plan.sizes, plan.writers, plan.rounds) = ([.load], [10], [1], 1)
-        let runner = try BenchRunner(plan, contenders, folder: folder.path)
+        let runner = try BenchRunner(plan, contenders, directory: directory.path)
         return #expect(throws: StorageError.self) { try runner.run() }
     }
 
-    @Test("the baseline of the file engine needs few descriptors for a long batch")
+    @Test("the baseline of the file backend needs few descriptors for a long batch")
     func descriptors() async {
         await #expect(processExitsWith: .success) {
             var limit = rlimit(rlim_cur: 128, rlim_max: 128)
             try #require(setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0)
-            let folder = try TestFolder()
-            let target = try #require(Baselines.of(engine: "file").first).open(folder.path)
+            let directory = try TestDirectory()
+            let target = try #require(Baselines.of(backend: "file").first).open(directory.path)
             let keys = BenchKeys(count: 300)
             try target.apply(
                 keys.keys.indices.map { index in
@@ -180,11 +181,11 @@ import Testing
         plans[4].rounds = 0
         plans[5].sizes = [16, 16]
         for plan in plans {
-            #expect(throws: StorageError.self) { try BenchRunner(plan, contenders, folder: "/tmp") }
+            #expect(throws: StorageError.self) { try BenchRunner(plan, contenders, directory: "/tmp") }
         }
-        #expect(throws: StorageError.self) { try BenchRunner(BenchPlan(), contenders + contenders, folder: "/tmp") }
+        #expect(throws: StorageError.self) { try BenchRunner(BenchPlan(), contenders + contenders, directory: "/tmp") }
         #expect(throws: StorageError.self) {
-            try BenchRunner(BenchPlan(), contenders, folder: "/nonexistent").run()
+            try BenchRunner(BenchPlan(), contenders, directory: "/nonexistent").run()
         }
     }
 }

@@ -41,8 +41,8 @@ import Testing
     }
 
     @Test func `workers read the data that was written for them`() throws {
-        let folder = try TestFolder()
-        let path = folder.path + "/data"
+        let scratch = try TestDirectory()
+        let path = scratch.path + "/data"
         for data in [try CompareData(sizes: [0, 13], keys: 30), try sample(0..<30, keys: 30, bytes: 1 << 20)] {
             try data.write(to: path)
             #expect(try entries(CompareData(contentsOf: path)) == entries(data))
@@ -66,12 +66,12 @@ import Testing
         (plan.rounds, plan.readSeconds) = (1, 0.001)
         let data = try CompareData(sizes: [10, 300], keys: 40)
         let contents = try BenchRunnerTests.durable.map { type in
-            let folder = try TestFolder()
+            let scratch = try TestDirectory()
             let factory = try BackendRegistry.factory(type: type)
-            let store = CompareStore(factory, path: folder.path, plan: plan, data: data)
+            let store = CompareStore(factory, path: scratch.path, plan: plan, data: data)
             let steps: [CompareStep] = [.probe, .load, .round(0), .delete]
             #expect(try Set(steps.flatMap { try store.run($0).keys }) == Set(CompareMetric.allCases))
-            let backend = try factory.open(BackendContext(path: folder.path, partitions: BenchKeys.partitions))
+            let backend = try factory.open(BackendContext(path: scratch.path, partitions: BenchKeys.partitions))
             let keys = (0..<data.count).map { data.entry($0).key }
             let records = try keys.compactMap { try backend.read($0.partition(of: BenchKeys.partitions), $0) }
             try backend.close()
@@ -81,8 +81,8 @@ import Testing
     }
 
     @Test func `data that cannot fit is rejected before the work`() throws {
-        let folder = try TestFolder()
-        let directory = try CompareDirectory(folder.path)
+        let scratch = try TestDirectory()
+        let directory = try CompareDirectory(scratch.path)
         let lmdb = CompareCandidate(name: "lmdb", type: "lmdb")
         try directory.checkSpace(for: CompareData(sizes: [100], keys: 10), [lmdb], ComparePlan())
         let huge = try CompareData(sizes: [16 << 20], keys: 1000)

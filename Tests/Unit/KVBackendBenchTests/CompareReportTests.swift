@@ -15,12 +15,12 @@ import Testing
         let plugin = CompareCandidate(
             name: Self.odd, type: "plugin", library: "/opt/\"x\"\u{1B}.so",
             options: ["cache": .integer(5), "fast": .boolean(true)])
-        let figures: [(CompareCandidate, [Double])] = [
+        let metrics: [(CompareCandidate, [Double])] = [
             (CompareCandidate(name: "lmdb", type: "lmdb"), [2e6, 999_600, 900, 999_900, 262, 1_048_000, 0, 1e6, 3e5]),
             (plugin, [2e5, 9e6, 999_900, 9e5, 1.2e6, 9e6, 1_048_000, 999_900, 9e5]),
             (CompareCandidate(name: "file", type: "file"), [1e5, 4e3, 999_900, 9e7, 99_999, 1_048_000, 9e6, 2e6, 3e4]),
         ]
-        let rows = figures[kept].map { candidate, values in
+        let rows = metrics[kept].map { candidate, values in
             var row = CompareRow(candidate)
             if candidate.library != nil { row.durability = durability }
             for _ in 0..<3 { row.add(Dictionary(uniqueKeysWithValues: zip(CompareMetric.allCases, values))) }

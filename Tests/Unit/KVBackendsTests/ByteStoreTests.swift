@@ -85,17 +85,17 @@ private struct CheckingStore: ByteStore {
 
 /// The cases that need real files run on the package in Examples, in Tests/System/Backends.
 @Suite struct ByteStoreTests {
-    private let folder: TestFolder
+    private let directory: TestDirectory
     private let key = Key(unchecked: Array("k".utf8))
 
-    init() throws { folder = try TestFolder() }
+    init() throws { directory = try TestDirectory() }
 
     private func open(_ options: [String: OptionValue] = [:]) throws -> any StorageBackend {
-        try CheckingStore.factory.open(BackendContext(path: folder.path, partitions: 8, options: options))
+        try CheckingStore.factory.open(BackendContext(path: directory.path, partitions: 8, options: options))
     }
 
     private var content: CheckingStore.Content {
-        get throws { try CheckingStore.content(in: "\(folder.path)/checking") }
+        get throws { try CheckingStore.content(in: "\(directory.path)/checking") }
     }
 
     @Test(arguments: ConformanceSuite.cases.filter { [.nothing, .durability].contains($0.need) })

@@ -33,50 +33,50 @@ import Testing
         #expect(chosen == FaultPoint.some(of: points, atMost: 16, seed: seed).map(\.number))
     }
 
-    @Test("points are alike when call, folder and the end of the name are")
-    func likeness() {
-        let first = point(0, "openat ./keys/a-1.new").likeness
-        #expect(point(1, "openat ./keys/b.new").likeness == first)
+    @Test("points are alike when call, directory and the end of the name are")
+    func similarityKey() {
+        let first = point(0, "openat ./keys/a-1.new").similarityKey
+        #expect(point(1, "openat ./keys/b.new").similarityKey == first)
         for other in ["unlinkat ./keys/b.new", "openat ./values/b.new", "openat ./keys/b.old"] {
-            #expect(point(2, other).likeness != first)
+            #expect(point(2, other).similarityKey != first)
         }
     }
 
-    @Test("an exchange of two names happens as a whole or not, and a sync of either folder makes it stay")
+    @Test("an exchange of two names happens as a whole or not, and a sync of either directory makes it stay")
     func exchange() {
         var trace = DiskTrace()
         trace.events = [
-            .create(in: 0, name: "keys", 1, isFolder: true), .create(in: 0, name: "new", 2, isFolder: true),
+            .create(in: 0, name: "keys", 1, isDirectory: true), .create(in: 0, name: "new", 2, isDirectory: true),
             .sync(.everything, covers: 2),
-            .create(in: 1, name: "k", 3, isFolder: false), .create(in: 2, name: "1", 4, isFolder: false),
+            .create(in: 1, name: "k", 3, isDirectory: false), .create(in: 2, name: "1", 4, isDirectory: false),
             .exchange(in: 2, name: "1", with: 1, otherName: "k"),
-            .sync(.folder(1), covers: 6),
+            .sync(.directory(1), covers: 6),
         ]
         for object in 1...4 { trace.paths[object] = "\(object)" }
         let model = CrashModel(trace)
-        func files(_ count: Int, without astray: Set<Int> = []) -> [String: DiskObject] {
-            let files = model.tree(names: count, without: astray).files
+        func files(_ count: Int, without lostOutOfOrder: Set<Int> = []) -> [String: DiskObject] {
+            let files = model.tree(names: count, without: lostOutOfOrder).files
             return Dictionary(uniqueKeysWithValues: files.map { ($0.path, $0.file) })
         }
         #expect(files(4) == ["keys/k": 3, "new/1": 4])
         #expect(files(5) == ["keys/k": 4, "new/1": 3])
         #expect(files(5, without: [5]) == ["keys/k": 3, "new/1": 4])
-        #expect(!model.isFirm(5, at: 6))
-        #expect(model.isFirm(5, at: 7))
+        #expect(!model.isDurable(5, at: 6))
+        #expect(model.isDurable(5, at: 7))
         #expect(model.nameCounts(at: 6) == 2...5)
         #expect(model.nameCounts(at: 7) == 5...5)
     }
 
-    @Test("RocksDB is not opened while what is in its folder can't be listed, which is synced first", .needsExamples)
+    @Test("RocksDB is not opened while what is in its directory can't be listed, which is synced first", .needsExamples)
     func unlisted() throws {
-        let engine = try #require(Engine.named("plugin:rocksdb"), "see `PluginLibraryTests.examples`")
+        let subject = try #require(TestedBackend.named("plugin:rocksdb"), "see `PluginLibraryTests.examples`")
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
-        let suite = try engine.suite(worker: worker)
+        let suite = try subject.suite(worker: worker)
         func play(_ target: Int?) throws -> (points: [FaultPoint], marks: [Mark]) {
-            let scratch = try ScratchFolder.inMemory(for: suite)
-            let folder = try scratch.empty("store")
-            let observer = FaultObserver(try suite.recorder(of: folder), .failedRead, target: target)
-            let job = suite.job(.faults, in: folder)
+            let scratch = try ScratchDirectory.inMemory(for: suite)
+            let directory = try scratch.empty("store")
+            let observer = FaultObserver(try suite.recorder(of: directory), .failedRead, target: target)
+            let job = suite.job(.faults, in: directory)
             let marks = try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", observer)
             return (observer.points, marks)
         }
@@ -86,21 +86,21 @@ import Testing
     }
 
     #if SQLite
-    @Test("a folder that can't be listed is not taken for an empty one, which may change its type")
+    @Test("a directory that can't be listed is not taken for an empty one, which may change its type")
     func unlistedType() throws {
-        let folder = try TestFolder()
-        let file = try #require(Engine.named("file")).open(folder)
+        let directory = try TestDirectory()
+        let file = try #require(TestedBackend.named("file")).open(directory)
         try file.put(Key("k"), [1])
         try file.close()
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
-        let suite = try #require(Engine.named("sqlite")).suite(worker: worker)
+        let suite = try #require(TestedBackend.named("sqlite")).suite(worker: worker)
         for (target, refusal) in [(nil, "foreign"), (0, "io")] as [(Int?, String)] {
-            let scratch = try ScratchFolder.inMemory(for: suite)
-            let recorder = ListingObserver(try suite.recorder(of: folder.path), target: target)
+            let scratch = try ScratchDirectory.inMemory(for: suite)
+            let recorder = ListingObserver(try suite.recorder(of: directory.path), target: target)
             let marks = try TracedRun.run(
-                suite.worker, suite.job(.inspection, in: folder.path), scratch: "\(scratch.path)/worker", recorder)
+                suite.worker, suite.job(.inspection, in: directory.path), scratch: "\(scratch.path)/worker", recorder)
             #expect(marks.contains(.note("rejected: \(refusal)")), "\(marks)")
-            #expect(try FolderMarker.type(of: folder.path) == "file")
+            #expect(try FolderMarker.type(of: directory.path) == "file")
         }
     }
 
@@ -127,16 +127,16 @@ import Testing
 
     /// This process's calls on a directory, as a tracer would show them. Other threads are simulated.
     private struct Calls {
-        let scratch: ScratchFolder
+        let scratch: ScratchDirectory
         let descriptor: Int32
 
         init() throws {
-            scratch = try ScratchFolder(in: "/tmp")
+            scratch = try ScratchDirectory(in: "/tmp")
             descriptor = Glibc.open(scratch.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         }
 
         func observer(target: Int?) throws -> KillObserver {
-            KillObserver(try DiskRecorder(folder: scratch.path, rebuildable: []), target: target)
+            KillObserver(try DiskRecorder(directory: scratch.path, rebuildable: []), target: target)
         }
 
         func call(_ kind: CallKind, by thread: pid_t? = nil) -> SystemCall {

@@ -1,6 +1,6 @@
 import Foundation
 import KVBackends
-import KVBrokenEngine
+import KVBrokenBackend
 import KVConformance
 import KVLaxBackend
 import KVProtocols
@@ -10,36 +10,37 @@ import Testing
 
 @Suite struct ConformanceTests {
     private static let formerFormats =
-        TestRun.isShort ? [] : FormerFormats.factories(of: BackendRegistry.standard).map { Engine(factory: $0) }
+        TestRun.isShort ? [] : FormerFormats.factories(of: BackendRegistry.standard).map { TestedBackend(factory: $0) }
 
     private static let lax =
-        TestRun.isShort ? [] : LaxBackend.factories(over: SQLiteBackend.factory).prefix(1).map { Engine(factory: $0) }
+        TestRun.isShort
+        ? [] : LaxBackend.factories(over: SQLiteBackend.factory).prefix(1).map { TestedBackend(factory: $0) }
 
     /// Tests/run divides the backends among processes with a pattern for their types.
-    private static let selected = (Engine.all + formerFormats + lax).filter { engine in
+    private static let selected = (TestedBackend.all + formerFormats + lax).filter { subject in
         let pattern = ProcessInfo.processInfo.environment["TEST_CONFORMANCE", default: "."]
-        return engine.factory.type.range(of: pattern, options: .regularExpression) != nil
+        return subject.factory.type.range(of: pattern, options: .regularExpression) != nil
     }
 
     @Test("every backend passes every case", arguments: selected, ConformanceSuite.cases)
-    func conformance(engine: Engine, test: ConformanceCase) throws {
+    func conformance(subject: TestedBackend, test: ConformanceCase) throws {
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
-        let outcome = try engine.suite(worker: worker).run(test)
-        guard engine.isDurable else { return }
+        let outcome = try subject.suite(worker: worker).run(test)
+        guard subject.isDurable else { return }
         if test.need == .time {
             #expect(outcome != .passed)
         } else if case .skipped(let why) = outcome, why.contains("ptrace") {
             withKnownIssue("a container may forbid tracing", isIntermittent: true) { Issue.record("\(why)") }
-        } else if case .skipped(let why) = outcome, engine.library != nil, why.contains("makes no call") {
+        } else if case .skipped(let why) = outcome, subject.library != nil, why.contains("makes no call") {
             // For example, a backend that never removes a file cannot have that call fail.
         } else {
             #expect(outcome == .passed)
         }
     }
 
-    @Test("random histories from more seeds pass", arguments: Engine.all, [11, 12, 13] as [UInt64])
-    func seeds(engine: Engine, seed: UInt64) throws {
-        let suite = try engine.suite(seed: seed)
+    @Test("random histories from more seeds pass", arguments: TestedBackend.all, [11, 12, 13] as [UInt64])
+    func seeds(subject: TestedBackend, seed: UInt64) throws {
+        let suite = try subject.suite(seed: seed)
         for test in ConformanceSuite.cases where test.name.hasPrefix("a random history") { try suite.run(test) }
     }
 
@@ -50,16 +51,16 @@ import Testing
 
     @Test("all backends give the same answers to the same history", arguments: [1, 2, 3] as [UInt64])
     func comparison(seed: UInt64) throws {
-        let folders = try Engine.all.map { _ in try TestFolder() }
-        var backends = try zip(Engine.all, folders).map { try $0.open($1) }
+        let directories = try TestedBackend.all.map { _ in try TestDirectory() }
+        var backends = try zip(TestedBackend.all, directories).map { try $0.open($1) }
         var history = RandomHistory(seed: seed, partitions: ConformanceSuite.partitions)
         for round in 1...40 {
             let batch = history.nextBatch()
             for backend in backends { try backend.apply(batch) }
             if round % 8 == 0 {
-                for (index, engine) in Engine.all.enumerated() where backends[index].capabilities.durable {
+                for (index, subject) in TestedBackend.all.enumerated() where backends[index].capabilities.durable {
                     try backends[index].close()
-                    backends[index] = try engine.open(folders[index])
+                    backends[index] = try subject.open(directories[index])
                 }
             }
             let partition = PartitionID(UInt16(history.choice(below: ConformanceSuite.partitions)))
@@ -71,9 +72,12 @@ import Testing
             let pages = try backends.map { try $0.scan(request) }
             let counts = try backends.map { try $0.statistics().keys }
             for index in 1..<backends.count {
-                #expect(pages[index] == pages[0], "seed \(seed): \(Engine.all[index].factory.type) scans differently")
                 #expect(
-                    counts[index] == counts[0], "seed \(seed): \(Engine.all[index].factory.type) counts differently")
+                    pages[index] == pages[0], "seed \(seed): \(TestedBackend.all[index].factory.type) scans differently"
+                )
+                #expect(
+                    counts[index] == counts[0],
+                    "seed \(seed): \(TestedBackend.all[index].factory.type) counts differently")
             }
         }
         for backend in backends { try backend.close() }
@@ -81,32 +85,32 @@ import Testing
 
     @Test("all backends tell the same versions and metadata after the same history", arguments: [4, 5] as [UInt64])
     func points(seed: UInt64) throws {
-        let folders = try Engine.all.map { _ in try TestFolder() }
-        let backends = try zip(Engine.all, folders).map { try $0.open($1) }
+        let directories = try TestedBackend.all.map { _ in try TestDirectory() }
+        let backends = try zip(TestedBackend.all, directories).map { try $0.open($1) }
         var history = RandomHistory(seed: seed, partitions: ConformanceSuite.partitions)
         for _ in 0..<30 {
             let batch = history.nextBatch()
             for backend in backends { try backend.apply(batch) }
-            for (backend, engine) in zip(backends, Engine.all) {
+            for (backend, subject) in zip(backends, TestedBackend.all) {
                 for key in history.keys {
                     let wanted = history.records[key]
                     #expect(
-                        try backend.version(key.partition, key) == wanted?.version, "seed \(seed): \(engine) \(key)")
-                    #expect(try backend.read(key.partition, key) == wanted, "seed \(seed): \(engine) \(key)")
+                        try backend.version(key.partition, key) == wanted?.version, "seed \(seed): \(subject) \(key)")
+                    #expect(try backend.read(key.partition, key) == wanted, "seed \(seed): \(subject) \(key)")
                 }
                 for number in 0..<3 {
                     let scope = MetadataScope.partition(PartitionID(UInt16(number)))
                     let name = "name_\(number)"
                     #expect(
-                        try backend.metadata(scope, name) == history.metadata[scope]?[name], "seed \(seed): \(engine)")
+                        try backend.metadata(scope, name) == history.metadata[scope]?[name], "seed \(seed): \(subject)")
                 }
             }
         }
         for backend in backends { try backend.close() }
     }
 
-    @Test("the suite catches an engine that forgets, mixes up or invents")
-    func brokenEngines() throws {
+    @Test("the suite catches a backend that forgets, mixes up or invents")
+    func brokenBackends() throws {
         for fault in FaultyBackend.Fault.allCases {
             let factory = BackendFactory(type: "faulty", summary: "") { context throws(StorageError) in
                 FaultyBackend(fault, context)

@@ -11,39 +11,39 @@ import Testing
 /// closed.
 @Suite struct ConversionTests {
     private static let partitions = ConformanceSuite.partitions
-    private static let pairs = Engine.durable.flatMap { from in
-        Engine.durable.filter { $0.factory.type != from.factory.type }.map { (from, $0) }
+    private static let pairs = TestedBackend.durable.flatMap { from in
+        TestedBackend.durable.filter { $0.factory.type != from.factory.type }.map { (from, $0) }
     }
 
     /// A backend that fails after a number of batches, as if the process had crashed there.
     private final class Interrupted: StorageBackend {
-        let engine: any StorageBackend
+        let subject: any StorageBackend
         private let left: Mutex<Int>
 
-        init(_ engine: any StorageBackend, after batches: Int) {
-            self.engine = engine
+        init(_ subject: any StorageBackend, after batches: Int) {
+            self.subject = subject
             left = Mutex(batches)
         }
 
-        var capabilities: BackendCapabilities { engine.capabilities }
+        var capabilities: BackendCapabilities { subject.capabilities }
         func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-            try engine.read(partition, key)
+            try subject.read(partition, key)
         }
-        func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try engine.scan(request) }
+        func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try subject.scan(request) }
         func apply(_ batch: [StorageOperation]) throws(StorageError) {
             let works = left.withLock { left in
                 left -= 1
                 return left >= 0
             }
             guard works else { throw StorageError(.io, "the process ended here") }
-            try engine.apply(batch)
+            try subject.apply(batch)
         }
         func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
-            try engine.metadata(scope, name)
+            try subject.metadata(scope, name)
         }
-        func statistics() throws(StorageError) -> BackendStatistics { try engine.statistics() }
-        func close() throws(StorageError) { try engine.close() }
-        func destroy() throws(StorageError) { try engine.destroy() }
+        func statistics() throws(StorageError) -> BackendStatistics { try subject.statistics() }
+        func close() throws(StorageError) { try subject.close() }
+        func destroy() throws(StorageError) { try subject.destroy() }
     }
 
     /// The content of a node's storage, as the storage reports it.
@@ -56,27 +56,29 @@ import Testing
         var records: [Key: Record]
     }
 
-    private func place(_ engine: Engine, _ folder: TestFolder, after batches: Int? = nil) -> StorageConversion.Place {
-        StorageConversion.Place(path: folder.path, type: engine.factory.type) { partitions throws(StorageError) in
-            let backend = try engine.open(folder, partitions: partitions)
+    private func place(_ subject: TestedBackend, _ directory: TestDirectory, after batches: Int? = nil)
+        -> StorageConversion.Place
+    {
+        StorageConversion.Place(path: directory.path, type: subject.factory.type) { partitions throws(StorageError) in
+            let backend = try subject.open(directory, partitions: partitions)
             return batches.map { Interrupted(backend, after: $0) } ?? backend
         }
     }
 
     private func withStorage<Result>(
-        _ engine: Engine, _ folder: TestFolder, _ body: (NodeStorage, DataFolder) throws -> Result
+        _ subject: TestedBackend, _ directory: TestDirectory, _ body: (NodeStorage, DataDirectory) throws -> Result
     ) throws -> Result {
-        let dataFolder = try DataFolder(path: folder.path, backendType: engine.factory.type)
+        let dataDirectory = try DataDirectory(path: directory.path, backendType: subject.factory.type)
         let storage = try NodeStorage(
-            folder: dataFolder, backend: try engine.open(folder), partitions: Self.partitions,
+            directory: dataDirectory, backend: try subject.open(directory), partitions: Self.partitions,
             settings: NodeStorage.Settings(seed: 99, segmentBytes: 1 << 20), notify: { _ in })
-        let result = Swift.Result { try body(storage, dataFolder) }
+        let result = Swift.Result { try body(storage, dataDirectory) }
         try storage.stop()
         return try result.get()
     }
 
-    private func fill(_ engine: Engine, _ folder: TestFolder) throws {
-        try withStorage(engine, folder) { storage, _ in
+    private func fill(_ subject: TestedBackend, _ directory: TestDirectory) throws {
+        try withStorage(subject, directory) { storage, _ in
             for number in 0..<300 {
                 let key = Key(unchecked: Array("key/\(number)".utf8))
                 let value: [UInt8]? =
@@ -94,10 +96,10 @@ import Testing
         }
     }
 
-    private func content(_ engine: Engine, _ folder: TestFolder) throws -> Content {
-        try withStorage(engine, folder) { storage, dataFolder in
+    private func content(_ subject: TestedBackend, _ directory: TestDirectory) throws -> Content {
+        try withStorage(subject, directory) { storage, dataDirectory in
             var content = Content(
-                identity: dataFolder.identity, position: storage.durable, note: try storage.node("note"), states: [],
+                identity: dataDirectory.identity, position: storage.durable, note: try storage.node("note"), states: [],
                 digests: [], records: [:])
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
@@ -120,9 +122,9 @@ import Testing
         ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
     }
 
-    @Test("everything is carried over between any two engines", arguments: pairs)
-    func carriedOver(from: Engine, to: Engine) throws {
-        let (old, new) = (try TestFolder(), try TestFolder())
+    @Test("everything is carried over between any two backends", arguments: pairs)
+    func carriedOver(from: TestedBackend, to: TestedBackend) throws {
+        let (old, new) = (try TestDirectory(), try TestDirectory())
         try fill(from, old)
         let before = try content(from, old)
         #expect(before.records.count == 300)
@@ -130,14 +132,14 @@ import Testing
         #expect(summary.records == 300)
         #expect(!summary.wasResumed)
         #expect(try content(to, new) == before)
-        #expect(code { _ = try DataFolder(path: old.path, backendType: from.factory.type) } == .foreign)
+        #expect(code { _ = try DataDirectory(path: old.path, backendType: from.factory.type) } == .foreign)
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .foreign)
     }
 
-    @Test("interrupted after any batch, the next call goes on", arguments: Engine.durable)
-    func interrupted(to: Engine) throws {
-        let from = try #require(Engine.durable.first { $0.factory.type != to.factory.type })
-        let (old, new) = (try TestFolder(), try TestFolder())
+    @Test("interrupted after any batch, the next call goes on", arguments: TestedBackend.durable)
+    func interrupted(to: TestedBackend) throws {
+        let from = try #require(TestedBackend.durable.first { $0.factory.type != to.factory.type })
+        let (old, new) = (try TestDirectory(), try TestDirectory())
         try fill(from, old)
         let before = try content(from, old)
         var failures = 0
@@ -152,8 +154,8 @@ import Testing
                 failures += 1
                 try #require(failures < 200, "it never comes to an end")
                 // Until the conversion has finished, the old directory belongs to the node.
-                try DataFolder(path: old.path, backendType: from.factory.type).release()
-                #expect(code { _ = try DataFolder(path: new.path, backendType: to.factory.type) } == .foreign)
+                try DataDirectory(path: old.path, backendType: from.factory.type).release()
+                #expect(code { _ = try DataDirectory(path: new.path, backendType: to.factory.type) } == .foreign)
             }
         }
         #expect(failures > 2)
@@ -162,8 +164,8 @@ import Testing
 
     @Test("data that changed after an interruption is not mixed with what was copied before")
     func changedMeanwhile() throws {
-        let (from, to) = (try #require(Engine.durable.first), try #require(Engine.durable.last))
-        let (old, new) = (try TestFolder(), try TestFolder())
+        let (from, to) = (try #require(TestedBackend.durable.first), try #require(TestedBackend.durable.last))
+        let (old, new) = (try TestDirectory(), try TestDirectory())
         try fill(from, old)
         #expect(throws: StorageError.self) { try convert(place(from, old), place(to, new, after: 2)) }
         try withStorage(from, old) { storage, _ in
@@ -172,14 +174,16 @@ import Testing
             storage.commit()
         }
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .foreign)
-        let empty = try TestFolder()
+        let empty = try TestDirectory()
         #expect(try convert(place(from, old), place(to, empty)).records == 301)
     }
 
-    @Test("a damaged record stops the conversion, and the old folder stays the node's", arguments: Engine.durable)
-    func damaged(from: Engine) throws {
-        let to = try #require(Engine.durable.first { $0.factory.type != from.factory.type })
-        let (old, new) = (try TestFolder(), try TestFolder())
+    @Test(
+        "a corrupt record stops the conversion, and the old directory stays the node's",
+        arguments: TestedBackend.durable)
+    func corruption(from: TestedBackend) throws {
+        let to = try #require(TestedBackend.durable.first { $0.factory.type != from.factory.type })
+        let (old, new) = (try TestDirectory(), try TestDirectory())
         let key = Key(unchecked: Array("fragile".utf8))
         let value = Array("a value that occurs once \(UUID())".utf8)
         try withStorage(from, old) { storage, _ in
@@ -188,16 +192,16 @@ import Testing
         }
         try flipBit(in: old.path, key, value)
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .damaged)
-        try DataFolder(path: old.path, backendType: from.factory.type).release()
+        try DataDirectory(path: old.path, backendType: from.factory.type).release()
     }
 
-    @Test("a folder in use, a foreign one and an occupied one are refused")
+    @Test("a directory in use, a foreign one and an occupied one are refused")
     func refusals() throws {
-        let (from, to) = (try #require(Engine.durable.first), try #require(Engine.durable.last))
-        let (old, new, other) = (try TestFolder(), try TestFolder(), try TestFolder())
+        let (from, to) = (try #require(TestedBackend.durable.first), try #require(TestedBackend.durable.last))
+        let (old, new, other) = (try TestDirectory(), try TestDirectory(), try TestDirectory())
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .foreign)
         try fill(from, old)
-        let inUse = try DataFolder(path: old.path, backendType: from.factory.type)
+        let inUse = try DataDirectory(path: old.path, backendType: from.factory.type)
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .inUse)
         inUse.release()
         try Data("x".utf8).write(to: URL(fileURLWithPath: other.path + "/letter.txt"))

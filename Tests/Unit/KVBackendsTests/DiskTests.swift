@@ -6,32 +6,32 @@ import Testing
 
 /// A small file system, mounted on a directory. Only root may mount.
 private final class SmallDisk {
-    let folder: TestFolder
-    private let image = try? TestFolder()
+    let directory: TestDirectory
+    private let image = try? TestDirectory()
 
     /// Mounts a disk in memory, or ext4 in a file if `blocks` gives a block size in bytes. `nil` if this user or system
     /// cannot mount one.
     init?(megabytes: Int, blocks: Int? = nil) throws {
-        folder = try TestFolder()
+        directory = try TestDirectory()
         guard geteuid() == 0 else { return nil }
         guard let blocks else {
-            let options = ["-t", "tmpfs", "-o", "size=\(megabytes)m", "kv-test", folder.path]
+            let options = ["-t", "tmpfs", "-o", "size=\(megabytes)m", "kv-test", directory.path]
             guard output(of: "/bin/mount", options) != nil else { return nil }
             return
         }
         let file = "\(try #require(image).path)/ext4"
         guard output(of: "/usr/bin/truncate", ["-s", "\(megabytes)M", file]) != nil,
             output(of: "/usr/bin/env", ["mkfs.ext4", "-q", "-b", "\(blocks)", file]) != nil,
-            output(of: "/bin/mount", ["-o", "loop", file, folder.path]) != nil,
-            chmod(folder.path, 0o700) == 0
+            output(of: "/bin/mount", ["-o", "loop", file, directory.path]) != nil,
+            chmod(directory.path, 0o700) == 0
         else { return nil }
     }
 
-    deinit { _ = output(of: "/bin/umount", ["-l", folder.path]) }
+    deinit { _ = output(of: "/bin/umount", ["-l", directory.path]) }
 
     static let isAvailable: Bool = {
         guard let disk = try? SmallDisk(megabytes: 1) else { return false }
-        let file = "\(disk.folder.path)/x"
+        let file = "\(disk.directory.path)/x"
         // Older kernels have no user attributes on tmpfs.
         return FileManager.default.createFile(atPath: file, contents: nil)
             && output(of: "/usr/bin/env", ["python3", "-c", "import os; os.setxattr('\(file)', 'user.x', b'1')"]) != nil
@@ -42,11 +42,11 @@ private final class SmallDisk {
     @Test(
         "a full disk is an error that the backend survives",
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"),
-        arguments: Engine.durable)
-    func fullDisk(engine: Engine) throws {
+        arguments: TestedBackend.durable)
+    func fullDisk(subject: TestedBackend) throws {
         let disk = try #require(try SmallDisk(megabytes: 12))
-        let store = try TestFolder(in: disk.folder.path)
-        var backend = try engine.open(store)
+        let store = try TestDirectory(in: disk.directory.path)
+        var backend = try subject.open(store)
         let value = [UInt8](repeating: 0x5A, count: 64 << 10)
         var stored: [Key] = []
         var failure: StorageError?
@@ -63,11 +63,11 @@ private final class SmallDisk {
         #expect(stored.count > 20)
         for key in stored { #expect(try backend.value(key) == value) }
         #expect(code { try backend.put(Key("again"), value + value) } == .full)
-        #expect(output(of: "/bin/mount", ["-o", "remount,size=48m", disk.folder.path]) != nil)
+        #expect(output(of: "/bin/mount", ["-o", "remount,size=48m", disk.directory.path]) != nil)
         for number in 0..<20 { try backend.put(Key("more-\(number)"), value) }
         for key in stored { #expect(try backend.value(key) == value) }
         try backend.close()
-        backend = try engine.open(store)
+        backend = try subject.open(store)
         for key in stored { #expect(try backend.value(key) == value) }
         #expect(try backend.statistics().keys >= UInt64(stored.count + 20))
         try backend.close()
@@ -76,10 +76,10 @@ private final class SmallDisk {
     @Test(
         "RocksDB doesn't even try to go on while a full disk has no room for what it has in memory", .needsExamples,
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
-    func noRoom() throws {
+    func noSpace() throws {
         let disk = try #require(try SmallDisk(megabytes: 12))
-        let store = try TestFolder(in: disk.folder.path)
-        let backend = try #require(Engine.named("plugin:rocksdb")).open(store)
+        let store = try TestDirectory(in: disk.directory.path)
+        let backend = try #require(TestedBackend.named("plugin:rocksdb")).open(store)
         let value = [UInt8](repeating: 0x5A, count: 64 << 10)
         func refusal() -> StorageError? {
             for number in 0..<400 {
@@ -93,7 +93,7 @@ private final class SmallDisk {
             #expect(
                 error?.code == .full && error?.message.contains("still full") == true, "\(String(describing: error))")
         }
-        #expect(output(of: "/bin/mount", ["-o", "remount,size=64m", disk.folder.path]) != nil)
+        #expect(output(of: "/bin/mount", ["-o", "remount,size=64m", disk.directory.path]) != nil)
         #expect(refusal() == nil)
         try backend.close()
     }
@@ -101,8 +101,8 @@ private final class SmallDisk {
     #if SQLite
     @Test("deletions take little room in sqlite's log")
     func shortDeletions() throws {
-        let store = try TestFolder()
-        let backend = try #require(Engine.named("sqlite")).open(store)
+        let store = try TestDirectory()
+        let backend = try #require(TestedBackend.named("sqlite")).open(store)
         func log() throws -> UInt64 {
             try #require(try backend.statistics().details.first { $0.name == "log_bytes" }).value
         }
@@ -119,8 +119,8 @@ private final class SmallDisk {
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func deletesOnAFullDisk() throws {
         let disk = try #require(try SmallDisk(megabytes: 12))
-        let store = try TestFolder(in: disk.folder.path)
-        let backend = try #require(Engine.named("sqlite")).open(store)
+        let store = try TestDirectory(in: disk.directory.path)
+        let backend = try #require(TestedBackend.named("sqlite")).open(store)
         let value = [UInt8](repeating: 0x5A, count: 256 << 10)
         let keys = try (0..<100).map { try Key("key-\($0)") }
         let stored = keys.prefix { key in code { try backend.put(key, value) } == nil }
@@ -136,8 +136,8 @@ private final class SmallDisk {
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func longLog() throws {
         let disk = try #require(try SmallDisk(megabytes: 24))
-        let store = try TestFolder(in: disk.folder.path)
-        let backend = try #require(Engine.named("sqlite")).open(store)
+        let store = try TestDirectory(in: disk.directory.path)
+        let backend = try #require(TestedBackend.named("sqlite")).open(store)
         func value(_ round: UInt8) -> [UInt8] { [UInt8](repeating: round, count: 64 << 10) }
         func log() throws -> UInt64? { try backend.statistics().details.first { $0.name == "log_bytes" }?.value }
         let keys = try (0..<50).map { try Key("key-\($0)") }
@@ -173,32 +173,32 @@ private final class SmallDisk {
 
     /// Opens the files of a killed process with little free space, and then with plenty.
     private func openFull(_ disk: SmallDisk, spareKilobytes: Int, opens: Bool) throws {
-        let engine = try #require(Engine.named("sqlite"))
-        let first = try TestFolder()
-        let backend = try engine.open(first)
+        let subject = try #require(TestedBackend.named("sqlite"))
+        let first = try TestDirectory()
+        let backend = try subject.open(first)
         let value = [UInt8](repeating: 0x5A, count: 64 << 10)
         let keys = try (0..<20).map { try Key("key-\($0)") }
         for key in keys { try backend.put(key, value) }
-        let store = try TestFolder(in: disk.folder.path)
+        let store = try TestDirectory(in: disk.directory.path)
         for file in first.files where !file.hasSuffix("-shm") {
             try FileManager.default.copyItem(
                 atPath: file, toPath: "\(store.path)/\((file as NSString).lastPathComponent)")
         }
         try backend.close()
-        let filler = "\(disk.folder.path)/filler"
+        let filler = "\(disk.directory.path)/filler"
         _ = output(of: "/bin/dd", ["if=/dev/zero", "of=\(filler)", "bs=1k"])
         #expect(output(of: "/usr/bin/truncate", ["-s", "-\(spareKilobytes)K", filler]) != nil)
         #expect(output(of: "/bin/sync", ["-f", filler]) != nil)
         if opens {
-            let full = try engine.open(store)
+            let full = try subject.open(store)
             for key in keys { #expect(try full.value(key) == value) }
             try full.close()
         } else {
-            let error = #expect(throws: StorageError.self) { _ = try engine.open(store) }
+            let error = #expect(throws: StorageError.self) { _ = try subject.open(store) }
             #expect(error?.code == .full, "\(String(describing: error))")
         }
         try FileManager.default.removeItem(atPath: filler)
-        let again = try engine.open(store)
+        let again = try subject.open(store)
         for key in keys { #expect(try again.value(key) == value) }
         try again.close()
     }
@@ -206,44 +206,44 @@ private final class SmallDisk {
 
     @Test(
         "a folder that can't be written is refused with its name",
-        .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"), arguments: Engine.durable)
-    func readOnly(engine: Engine) throws {
+        .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"), arguments: TestedBackend.durable)
+    func readOnly(subject: TestedBackend) throws {
         let disk = try #require(try SmallDisk(megabytes: 8))
-        let store = try TestFolder(in: disk.folder.path)
-        let backend = try engine.open(store)
+        let store = try TestDirectory(in: disk.directory.path)
+        let backend = try subject.open(store)
         try backend.put(Key("k"), [1])
         try backend.close()
-        #expect(output(of: "/bin/mount", ["-o", "remount,ro", disk.folder.path]) != nil)
-        let error = #expect(throws: StorageError.self) { _ = try engine.open(store) }
+        #expect(output(of: "/bin/mount", ["-o", "remount,ro", disk.directory.path]) != nil)
+        let error = #expect(throws: StorageError.self) { _ = try subject.open(store) }
         #expect(error?.code == .readOnly, "\(String(describing: error))")
         #expect(error?.path.hasPrefix(store.path) == true)
-        #expect(output(of: "/bin/mount", ["-o", "remount,rw", disk.folder.path]) != nil)
+        #expect(output(of: "/bin/mount", ["-o", "remount,rw", disk.directory.path]) != nil)
     }
 
-    @Test("a bit flipped in a stored value is noticed", arguments: Engine.durable.filter(\.isolatesDamage))
-    func bitFlip(engine: Engine) throws {
-        let folder = try TestFolder()
+    @Test("a bit flipped in a stored value is noticed", arguments: TestedBackend.durable.filter(\.isolatesCorruption))
+    func bitFlip(subject: TestedBackend) throws {
+        let directory = try TestDirectory()
         let key = try Key("k")
         let value = Array("only here: 0b5e8a54-9b0d".utf8)
-        var backend = try engine.open(folder)
+        var backend = try subject.open(directory)
         try backend.put(key, value)
         try backend.close()
-        try flipBit(in: folder.path, key, value)
-        backend = try engine.open(folder)
+        try flipBit(in: directory.path, key, value)
+        backend = try subject.open(directory)
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
         #expect(try backend.version(key.partition, key) != nil)
         try backend.close()
     }
 
-    @Test("damaged metadata is noticed", arguments: Engine.durable)
-    func damagedMetadata(engine: Engine) throws {
-        let folder = try TestFolder()
+    @Test("corrupt metadata is noticed", arguments: TestedBackend.durable)
+    func corruptMetadata(subject: TestedBackend) throws {
+        let directory = try TestDirectory()
         let value = Array("only here: 1f0c55aa-7777".utf8)
-        var backend = try engine.open(folder)
+        var backend = try subject.open(directory)
         try backend.apply([.metadata(.node, "identity", value)])
         try backend.close()
-        try flipBit(in: folder.path, Key("unused"), value)
-        backend = try engine.open(folder)
+        try flipBit(in: directory.path, Key("unused"), value)
+        backend = try subject.open(directory)
         #expect(code { _ = try backend.metadata(.node, "identity") } == .damaged)
         try backend.close()
     }
@@ -251,13 +251,13 @@ private final class SmallDisk {
     // RocksDB chooses the modes of its files, but they are in a directory that only the owner can access.
     @Test(
         "every file that a backend makes is for its owner only",
-        arguments: Engine.durable.filter { $0.factory.type != "plugin:rocksdb" })
-    func modes(engine: Engine) throws {
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+        arguments: TestedBackend.durable.filter { $0.factory.type != "plugin:rocksdb" })
+    func modes(subject: TestedBackend) throws {
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         try backend.put(Key("k"), [1])
-        #expect(!folder.files.isEmpty)
-        for file in folder.files {
+        #expect(!directory.files.isEmpty)
+        for file in directory.files {
             #expect(
                 try FileManager.default.attributesOfItem(atPath: file)[.posixPermissions] as? Int == 0o600, "\(file)")
         }

@@ -5,7 +5,7 @@ import KVProtocols
 final class FaultyBackend: StorageBackend {
     enum Fault: CaseIterable {
         case keepsPurged, losesTombstones, ignoresWipe, scansUnordered, ignoresAfter, ignoresPrefix, neverLastPage
-        case servesDamaged, forgetsExpiry, dropsEmptyValues, losesMetadata, worksWhenClosed
+        case servesCorrupt, forgetsExpiry, dropsEmptyValues, losesMetadata, worksWhenClosed
     }
 
     private let fault: Fault
@@ -27,7 +27,7 @@ final class FaultyBackend: StorageBackend {
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         do {
             return try inner.read(partition, key)
-        } catch  where fault == .servesDamaged && error.code == .damaged {
+        } catch  where fault == .servesCorrupt && error.code == .damaged {
             return record(key, [1])
         }
     }

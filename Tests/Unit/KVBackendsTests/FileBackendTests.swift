@@ -6,37 +6,37 @@ import Testing
 @testable import KVFileBackend
 
 @Suite struct FileBackendTests {
-    private func open(_ folder: TestFolder) throws(StorageError) -> FileBackend {
-        try FileBackend(BackendContext(path: folder.path, partitions: 8))
+    private func open(_ directory: TestDirectory) throws(StorageError) -> FileBackend {
+        try FileBackend(BackendContext(path: directory.path, partitions: 8))
     }
 
     private func content(_ path: String) throws -> [UInt8] { Array(try Data(contentsOf: URL(fileURLWithPath: path))) }
 
     @Test("the value is the whole content of a file that is named like the key")
     func plainFiles() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("mykey"), Array("myvalue".utf8))
         try backend.put(Key("grüße 日本"), [1])
         try backend.put(Key("a/b"), [2])
         try backend.put(Key("gone"), nil)
-        #expect(try content("\(folder.path)/mykey") == Array("myvalue".utf8))
-        #expect(output(of: "/bin/cat", ["\(folder.path)/mykey"]) == "myvalue")
-        let visible = try FileManager.default.contentsOfDirectory(atPath: folder.path).filter { !$0.hasPrefix(".") }
+        #expect(try content("\(directory.path)/mykey") == Array("myvalue".utf8))
+        #expect(output(of: "/bin/cat", ["\(directory.path)/mykey"]) == "myvalue")
+        let visible = try FileManager.default.contentsOfDirectory(atPath: directory.path).filter { !$0.hasPrefix(".") }
         #expect(Set(visible) == ["mykey", "grüße 日本", "a%2Fb"])
     }
 
     @Test("files are for the owner only")
     func modes() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.apply([
             .put(Key("k").partition, Key("k"), record(Key("k"), [1])),
             .put(Key("t").partition, Key("t"), record(Key("t"), nil)),
             .metadata(.node, "m", [1]),
         ])
-        #expect(folder.files.count == 3)
-        for file in folder.files {
+        #expect(directory.files.count == 3)
+        for file in directory.files {
             let mode = try FileManager.default.attributesOfItem(atPath: file)[.posixPermissions] as? Int
             #expect(mode == 0o600, "\(file)")
         }
@@ -44,10 +44,10 @@ import Testing
 
     @Test("a file that grew or shrank by hand is noticed, also an empty one", arguments: [0, 1, 5000])
     func changedLength(length: Int) throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let key = try Key("key")
-        let file = "\(folder.path)/key"
+        let file = "\(directory.path)/key"
         try backend.put(key, [UInt8](repeating: 7, count: length))
         let handle = try FileHandle(forUpdating: URL(fileURLWithPath: file))
         try handle.truncate(atOffset: UInt64(length + 1))
@@ -62,12 +62,12 @@ import Testing
         try handle.close()
     }
 
-    @Test("a folder in the place of a record is damage, and names the path")
-    func folderInPlace() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+    @Test("a directory in the place of a record is corruption, and names the path")
+    func directoryInPlace() throws {
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let key = try Key("key")
-        let file = "\(folder.path)/key"
+        let file = "\(directory.path)/key"
         try backend.put(key, [1])
         try FileManager.default.removeItem(atPath: file)
         try FileManager.default.createDirectory(atPath: file, withIntermediateDirectories: false)
@@ -78,65 +78,66 @@ import Testing
 
     @Test("swapped value files are noticed")
     func swappedFiles() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let (one, two) = (try Key("one"), try Key("two"))
         try backend.put(one, Array("same".utf8))
         try backend.put(two, Array("size".utf8))
-        try FileManager.default.moveItem(atPath: "\(folder.path)/one", toPath: "\(folder.path)/.swap")
-        try FileManager.default.moveItem(atPath: "\(folder.path)/two", toPath: "\(folder.path)/one")
-        try FileManager.default.moveItem(atPath: "\(folder.path)/.swap", toPath: "\(folder.path)/two")
+        try FileManager.default.moveItem(atPath: "\(directory.path)/one", toPath: "\(directory.path)/.swap")
+        try FileManager.default.moveItem(atPath: "\(directory.path)/two", toPath: "\(directory.path)/one")
+        try FileManager.default.moveItem(atPath: "\(directory.path)/.swap", toPath: "\(directory.path)/two")
         #expect(code { _ = try backend.read(one.partition, one) } == .damaged)
         #expect(code { _ = try backend.read(two.partition, two) } == .damaged)
     }
 
     @Test("a symbolic link in the place of a record is not followed, and a write replaces it")
     func links() throws {
-        let folder = try TestFolder()
-        let outside = try TestFolder()
+        let directory = try TestDirectory()
+        let outside = try TestDirectory()
         let secret = "\(outside.path)/secret"
         try Data("secret".utf8).write(to: URL(fileURLWithPath: secret))
-        let backend = try open(folder)
+        let backend = try open(directory)
         let key = try Key("link")
         try backend.put(key, [1])
-        try FileManager.default.removeItem(atPath: "\(folder.path)/link")
-        try FileManager.default.createSymbolicLink(atPath: "\(folder.path)/link", withDestinationPath: secret)
+        try FileManager.default.removeItem(atPath: "\(directory.path)/link")
+        try FileManager.default.createSymbolicLink(atPath: "\(directory.path)/link", withDestinationPath: secret)
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
         try backend.put(key, [2], 2)
         #expect(try backend.value(key) == [2])
         #expect(try content(secret) == Array("secret".utf8))
-        try FileManager.default.createSymbolicLink(atPath: "\(folder.path)/other", withDestinationPath: secret)
+        try FileManager.default.createSymbolicLink(atPath: "\(directory.path)/other", withDestinationPath: secret)
         try backend.close()
-        let reopened = try open(folder)
+        let reopened = try open(directory)
         #expect(try reopened.read(Key("other").partition, Key("other")) == nil)
         #expect(try reopened.statistics().details.first { $0.name == "ignored_files" }?.value == 1)
     }
 
-    @Test("a folder or a pipe in the place of a record is an error, not a hang")
+    @Test("a directory or a pipe in the place of a record is an error, not a hang")
     func strangeEntries() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let key = try Key("k")
         try backend.put(key, [1])
-        try FileManager.default.removeItem(atPath: "\(folder.path)/k")
-        #expect(mkfifo("\(folder.path)/k", 0o600) == 0)
+        try FileManager.default.removeItem(atPath: "\(directory.path)/k")
+        #expect(mkfifo("\(directory.path)/k", 0o600) == 0)
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
-        try FileManager.default.removeItem(atPath: "\(folder.path)/k")
+        try FileManager.default.removeItem(atPath: "\(directory.path)/k")
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
-        try FileManager.default.createDirectory(atPath: "\(folder.path)/k", withIntermediateDirectories: false)
+        try FileManager.default.createDirectory(atPath: "\(directory.path)/k", withIntermediateDirectories: false)
         #expect(code { try backend.put(key, [2], 2) } == .foreign)
-        try FileManager.default.removeItem(atPath: "\(folder.path)/k")
+        try FileManager.default.removeItem(atPath: "\(directory.path)/k")
         try backend.put(key, [3], 3)
         #expect(try backend.value(key) == [3])
     }
 
-    @Test("files of other programs are listed as damaged, never served")
+    @Test("files of other programs are listed as corrupt, never served")
     func foreignFiles() throws {
-        let folder = try TestFolder()
-        try Data("hello".utf8).write(to: URL(fileURLWithPath: "\(folder.path)/README"))
-        try Data("x".utf8).write(to: URL(fileURLWithPath: "\(folder.path)/%2e"))
-        try FileManager.default.createDirectory(atPath: "\(folder.path)/lost+found", withIntermediateDirectories: false)
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        try Data("hello".utf8).write(to: URL(fileURLWithPath: "\(directory.path)/README"))
+        try Data("x".utf8).write(to: URL(fileURLWithPath: "\(directory.path)/%2e"))
+        try FileManager.default.createDirectory(
+            atPath: "\(directory.path)/lost+found", withIntermediateDirectories: false)
+        let backend = try open(directory)
         let key = try Key("README")
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
         #expect(try backend.statistics().keys == 1)
@@ -146,9 +147,9 @@ import Testing
 
     @Test("a key belongs to the partition of its slot")
     func partitions() throws {
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let backend = try open(directory)
         let key = try Key("k")
         let other = PartitionID((key.partition.rawValue + 1) % 8)
         #expect(code { try backend.apply([.put(other, key, record(key, [1]))]) } == .invalid)
@@ -157,8 +158,8 @@ import Testing
 
     @Test("temporary files of a crash are swept, and a begun wipe is finished")
     func crashLeftovers() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let key = try Key("k")
         let other = try Key("{x}other")
         try #require(key.partition != other.partition)
@@ -166,11 +167,11 @@ import Testing
         try backend.put(other, [2])
         try backend.apply([.metadata(.partition(key.partition), "m", [1])])
         try backend.close()
-        let temporary = "\(folder.path)/.backend-temporary/17"
+        let temporary = "\(directory.path)/.backend-temporary/17"
         try Data([1]).write(to: URL(fileURLWithPath: temporary))
-        let mark = "\(folder.path)/.backend-metadata/\(FileFolders.wipeMark(key.partition))"
+        let mark = "\(directory.path)/.backend-metadata/\(FileDirectories.wipeMark(key.partition))"
         try Data().write(to: URL(fileURLWithPath: mark))
-        let reopened = try open(folder)
+        let reopened = try open(directory)
         #expect(!FileManager.default.fileExists(atPath: temporary))
         #expect(!FileManager.default.fileExists(atPath: mark))
         #expect(try reopened.read(key.partition, key) == nil)
@@ -180,19 +181,19 @@ import Testing
 
     @Test("of a value and a tombstone that a crash left together the newer one stays", arguments: [true, false])
     func crashBetweenPlaces(isTombstoneNewer: Bool) throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let key = try Key("k")
-        let name = "\(folder.path)/k"
-        let backend = try open(folder)
+        let name = "\(directory.path)/k"
+        let backend = try open(directory)
         try backend.put(key, [1], isTombstoneNewer ? 1 : 2)
         try FileManager.default.moveItem(atPath: name, toPath: "\(name).aside")
         try backend.put(key, nil, isTombstoneNewer ? 2 : 1)
         try FileManager.default.moveItem(atPath: "\(name).aside", toPath: name)
         try backend.close()
-        let reopened = try open(folder)
+        let reopened = try open(directory)
         #expect(try reopened.read(key.partition, key)?.isTombstone == isTombstoneNewer)
         #expect(try reopened.read(key.partition, key)?.version.sequence == 2)
-        #expect(folder.files.count == 1)
+        #expect(directory.files.count == 1)
     }
 
     @Test("file names and keys correspond one to one")

@@ -9,16 +9,16 @@ import Testing
 
 /// The file of a replaced record is later reused for another record.
 @Suite struct FileReuseTests {
-    private let folder: TestFolder
+    private let directory: TestDirectory
     private let backend: FileBackend
 
     init() throws {
-        folder = try TestFolder()
-        backend = try FileBackend(BackendContext(path: folder.path, partitions: 8))
+        directory = try TestDirectory()
+        backend = try FileBackend(BackendContext(path: directory.path, partitions: 8))
     }
 
     private func inode(_ name: String) throws -> UInt64 {
-        let attributes = try FileManager.default.attributesOfItem(atPath: "\(folder.path)/\(name)")
+        let attributes = try FileManager.default.attributesOfItem(atPath: "\(directory.path)/\(name)")
         return try #require(attributes[.systemFileNumber] as? UInt64)
     }
 
@@ -27,7 +27,7 @@ import Testing
     }
 
     private func content(_ name: String) throws -> String {
-        String(decoding: try Data(contentsOf: URL(fileURLWithPath: "\(folder.path)/\(name)")), as: UTF8.self)
+        String(decoding: try Data(contentsOf: URL(fileURLWithPath: "\(directory.path)/\(name)")), as: UTF8.self)
     }
 
     @Test func `a replaced file holds the next record, of any key and length`() throws {
@@ -58,14 +58,14 @@ import Testing
     }
 
     @Test func `a file with a second name is not written over, whenever it got that`() throws {
-        let outside = try TestFolder()
+        let outside = try TestDirectory()
         try backend.put(Key("a"), Array("first".utf8), 1)
-        try FileManager.default.linkItem(atPath: "\(folder.path)/a", toPath: "\(outside.path)/before")
+        try FileManager.default.linkItem(atPath: "\(directory.path)/a", toPath: "\(outside.path)/before")
         try backend.put(Key("a"), Array("second".utf8), 2)
         #expect(try spares() == 0)
         try backend.put(Key("a"), Array("third".utf8), 3)
         #expect(try spares() == 1)
-        let spare = try #require(folder.files.first { $0.contains(".backend-temporary/") })
+        let spare = try #require(directory.files.first { $0.contains(".backend-temporary/") })
         try FileManager.default.linkItem(atPath: spare, toPath: "\(outside.path)/meanwhile")
         try backend.put(Key("b"), Array("fourth".utf8), 4)
         for (name, text) in [("before", "first"), ("meanwhile", "second")] {
@@ -76,7 +76,7 @@ import Testing
 
     @Test func `what others changed, long files and those with a key of their own are not kept`() throws {
         try backend.put(Key("a"), [1], 1)
-        try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: "\(folder.path)/a")
+        try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: "\(directory.path)/a")
         try backend.put(Key("a"), [2], 2)
         try backend.put(Key("long"), [UInt8](repeating: 1, count: SpareFiles.longest + 1), 1)
         try backend.put(Key("long"), [2], 2)
@@ -84,17 +84,17 @@ import Testing
         try backend.put(hashed, [1], 1)
         try backend.put(hashed, [2], 2)
         #expect(try spares() == 0)
-        #expect(!folder.files.contains { $0.contains(".backend-temporary/") })
+        #expect(!directory.files.contains { $0.contains(".backend-temporary/") })
     }
 
     @Test func `a spare file that is gone, or a link, is made anew`() throws {
-        let outside = try TestFolder()
+        let outside = try TestDirectory()
         try Data("theirs".utf8).write(to: URL(fileURLWithPath: "\(outside.path)/file"))
         for isLink in [false, true] {
             let key = try Key("k\(isLink)")
             try backend.put(key, [1], 1)
             try backend.put(key, [2], 2)
-            let spare = try #require(folder.files.first { $0.contains(".backend-temporary/") })
+            let spare = try #require(directory.files.first { $0.contains(".backend-temporary/") })
             try FileManager.default.removeItem(atPath: spare)
             if isLink {
                 try FileManager.default.createSymbolicLink(
@@ -104,7 +104,7 @@ import Testing
             #expect(try backend.value(key) == [3])
             try backend.put(key, [4], 4)
             try FileManager.default.removeItem(
-                atPath: try #require(folder.files.first { $0.contains(".backend-temporary/") }))
+                atPath: try #require(directory.files.first { $0.contains(".backend-temporary/") }))
             try backend.put(key, [5], 5)
             try backend.put(Key("taker\(isLink)"), [6], 6)
         }
@@ -128,8 +128,8 @@ import Testing
         #expect(value == [3])
         #expect(reads == 2)
         // If no file was reused, an error is reported as usual.
-        let damage = StorageError(.damaged, "one that stays")
-        #expect(code { try backend.reading { () throws(StorageError) in throw damage } } == .damaged)
+        let corruption = StorageError(.damaged, "one that stays")
+        #expect(code { try backend.reading { () throws(StorageError) in throw corruption } } == .damaged)
     }
 
     @Test func `who never reads undisturbed has the next batch wait`() throws {

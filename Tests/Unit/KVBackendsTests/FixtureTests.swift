@@ -42,34 +42,35 @@ import Testing
     ]
 
     /// The released backends. Plugins have their own formats.
-    private static let engines = Engine.durable.filter { $0.library == nil }
+    private static let testedBackends = TestedBackend.durable.filter { $0.library == nil }
 
     /// format-2: lmdb keeps its metadata in front of the records, and sqlite its records in a rowid table.
     private static var formats: [(format: String, type: String)] {
-        engines.map { ("format-1", $0.factory.type) }
-            + engines.map(\.factory.type).filter { $0 != "file" }.map { ("format-2", $0) }
+        testedBackends.map { ("format-1", $0.factory.type) }
+            + testedBackends.map(\.factory.type).filter { $0 != "file" }.map { ("format-2", $0) }
     }
 
-    @Test("a folder of every released format is read record by record", arguments: formats)
+    @Test("a directory of every released format is read record by record", arguments: formats)
     func read(format: String, type: String) throws {
         try read(format: format, type: type, options: [:])
     }
 
-    @Test("an lmdb folder of the first format that fills its map is brought into the present one")
+    @Test("an lmdb directory of the first format that fills its map is brought into the present one")
     func fullMap() throws {
-        guard Engine.named("lmdb") != nil else { return }
+        guard TestedBackend.named("lmdb") != nil else { return }
         try read(format: "format-1", type: "lmdb", options: ["map_bytes": .integer(64 << 10)])
     }
 
     private func read(format: String, type: String, options: [String: OptionValue]) throws {
         let archive = try #require(
             Bundle.module.path(forResource: "\(type).tar", ofType: "gz", inDirectory: "Fixtures/\(format)"))
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         try #require(
             output(
                 of: "/bin/tar",
-                ["--xattrs", "--xattrs-include=user.*", "--no-same-owner", "-xzf", archive, "-C", folder.path]) != nil)
-        let backend = try #require(Engine.named(type)).open(folder, options: options)
+                ["--xattrs", "--xattrs-include=user.*", "--no-same-owner", "-xzf", archive, "-C", directory.path])
+                != nil)
+        let backend = try #require(TestedBackend.named(type)).open(directory, options: options)
         for (text, record) in FixtureTests.records {
             let key = try Key(text)
             #expect(try backend.read(key.partition, key) == record, "\(text)")
@@ -89,7 +90,7 @@ import Testing
         try backend.put(Key("mykey"), [5], 99)
         #expect(try backend.value(Key("mykey")) == [5])
         try backend.close()
-        let again = try #require(Engine.named(type)).open(folder)
+        let again = try #require(TestedBackend.named(type)).open(directory)
         for (scope, name, value) in FixtureTests.metadata {
             #expect(try again.metadata(scope, name) == value, "\(name)")
         }
@@ -99,11 +100,11 @@ import Testing
 
     private static let target = ProcessInfo.processInfo.environment["KV_WRITE_FIXTURES"]
 
-    @Test("writes archives where KV_WRITE_FIXTURES says", .enabled(if: target != nil), arguments: engines)
-    func write(engine: Engine) throws {
+    @Test("writes archives where KV_WRITE_FIXTURES says", .enabled(if: target != nil), arguments: testedBackends)
+    func write(subject: TestedBackend) throws {
         let target = try #require(FixtureTests.target)
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         try backend.put(Key("purged"), [1])
         try backend.apply(
             FixtureTests.records.map { text, record in
@@ -117,7 +118,7 @@ import Testing
                 of: "/bin/tar",
                 [
                     "--xattrs", "--xattrs-include=user.*", "--owner=0", "--group=0", "-czf",
-                    "\(target)/\(engine.factory.type).tar.gz", "-C", folder.path, ".",
+                    "\(target)/\(subject.factory.type).tar.gz", "-C", directory.path, ".",
                 ]) != nil)
     }
 }

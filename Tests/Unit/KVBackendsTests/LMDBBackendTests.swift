@@ -6,8 +6,8 @@ import KVTestSupport
 import Testing
 
 @Suite struct LMDBBackendTests {
-    private func open(_ folder: TestFolder, mapBytes: Int64 = 1 << 30) throws(StorageError) -> LMDBBackend {
-        try LMDBBackend(BackendContext(path: folder.path, partitions: 8, options: ["map_bytes": .integer(mapBytes)]))
+    private func open(_ directory: TestDirectory, mapBytes: Int64 = 1 << 30) throws(StorageError) -> LMDBBackend {
+        try LMDBBackend(BackendContext(path: directory.path, partitions: 8, options: ["map_bytes": .integer(mapBytes)]))
     }
 
     private func mapBytes(_ backend: LMDBBackend) throws -> UInt64? {
@@ -16,8 +16,8 @@ import Testing
 
     @Test("a small map grows until a batch fits, and stays readable throughout")
     func growth() async throws {
-        let folder = try TestFolder()
-        let backend = try open(folder, mapBytes: 64 << 10)
+        let directory = try TestDirectory()
+        let backend = try open(directory, mapBytes: 64 << 10)
         #expect(try mapBytes(backend) == 64 << 10)
         let first = try Key("first")
         try backend.put(first, [1])
@@ -37,16 +37,16 @@ import Testing
         #expect(try backend.statistics().keys == 401)
         #expect(try mapBytes(backend) ?? 0 >= 4 << 20)
         try backend.close()
-        let reopened = try open(folder, mapBytes: 64 << 10)
+        let reopened = try open(directory, mapBytes: 64 << 10)
         #expect(try reopened.statistics().keys == 401)
         #expect(try reopened.value(Key("3-99"))?.count == 8000)
     }
 
     @Test("keys in ascending order fill their pages, with metadata in the store")
     func ascending() throws {
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let backend = try open(directory)
         try backend.apply([.metadata(.node, "identity", [1]), .metadata(.partition(PartitionID(7)), "digest", [2])])
         let keys = try (0..<10_000).map { try Key("key\(100_000 + $0)") }
             .sorted { ($0.partition, $0) < ($1.partition, $1) }
@@ -63,9 +63,9 @@ import Testing
 
     @Test("a scan for what no key begins with finds nothing, metadata neither")
     func prefixOfMetadata() throws {
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let backend = try open(directory)
         try backend.apply([.metadata(.node, "identity", [1]), .metadata(.partition(PartitionID(0)), "digest", [2])])
         for prefix in [[], [0], [0, 0], [0, 1]] as [[UInt8]] {
             for after in [nil, Key(unchecked: [0])] {
@@ -78,9 +78,9 @@ import Testing
 
     @Test("what a reader saw last keeps no pages from being used again")
     func idleReaders() throws {
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let backend = try open(directory)
         let keys = try (0..<100).map { try Key("k\($0)") }
         func write(_ number: UInt8) throws {
             try backend.apply(keys.map { .put($0.partition, $0, record($0, [UInt8](repeating: number, count: 1_000))) })
@@ -97,55 +97,55 @@ import Testing
         try backend.close()
     }
 
-    @Test("an empty data.mdb is damage, not a new store")
+    @Test("an empty data.mdb is corruption, not a new store")
     func emptyFile() throws {
-        let folder = try TestFolder()
-        let file = "\(folder.path)/data.mdb"
+        let directory = try TestDirectory()
+        let file = "\(directory.path)/data.mdb"
         #expect(FileManager.default.createFile(atPath: file, contents: nil))
-        #expect(code { _ = try open(folder) } == .damaged)
+        #expect(code { _ = try open(directory) } == .damaged)
         #expect(try FileManager.default.attributesOfItem(atPath: file)[.size] as? Int == 0)
     }
 
     @Test("a link to a data.mdb that is gone is an error, and not replaced")
     func danglingLink() throws {
-        let folder = try TestFolder()
-        let file = "\(folder.path)/data.mdb"
-        try FileManager.default.createSymbolicLink(atPath: file, withDestinationPath: "\(folder.path)/gone/data.mdb")
-        #expect(code { _ = try open(folder) } == .io)
-        #expect(try FileManager.default.destinationOfSymbolicLink(atPath: file) == "\(folder.path)/gone/data.mdb")
+        let directory = try TestDirectory()
+        let file = "\(directory.path)/data.mdb"
+        try FileManager.default.createSymbolicLink(atPath: file, withDestinationPath: "\(directory.path)/gone/data.mdb")
+        #expect(code { _ = try open(directory) } == .io)
+        #expect(try FileManager.default.destinationOfSymbolicLink(atPath: file) == "\(directory.path)/gone/data.mdb")
     }
 
-    @Test("a folder is opened once per process")
+    @Test("a directory is opened once per process")
     func inUse() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
-        #expect(code { _ = try open(folder) } == .inUse)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
+        #expect(code { _ = try open(directory) } == .inUse)
         try backend.close()
-        try open(folder).close()
+        try open(directory).close()
     }
 
     @Test("a database that was cut off is refused instead of crashing later")
     func truncated() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let keys = try (0..<100).map { try Key("k\($0)") }
         try backend.apply(keys.map { .put($0.partition, $0, record($0, [UInt8](repeating: 1, count: 9000))) })
         try backend.close()
-        let file = "\(folder.path)/data.mdb"
+        let file = "\(directory.path)/data.mdb"
         // Truncates the file until not even the roots of the trees are left.
         for length in [64 << 10, 8_823, 8_192] {
             #expect(truncate(file, length) == 0)
-            #expect(code { _ = try open(folder) } == .damaged)
+            #expect(code { _ = try open(directory) } == .damaged)
         }
         try Data("no database".utf8).write(to: URL(fileURLWithPath: file))
-        #expect(code { _ = try open(folder) } == .foreign)
+        #expect(code { _ = try open(directory) } == .foreign)
     }
 
     @Test("the file covers every page after wipes and large batches")
     func wipes() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         for round in 0..<3 {
-            let backend = try open(folder)
+            let backend = try open(directory)
             let keys = try (0..<500).map { try Key("k\($0)") }
             var batch = keys.map {
                 StorageOperation.put($0.partition, $0, record($0, [UInt8](repeating: 1, count: 3000)))

@@ -7,16 +7,16 @@ import Testing
 
 @Suite struct LMDBCorruptionTests {
     private let pageSize = Int(getpagesize())
-    private let folder: TestFolder
+    private let directory: TestDirectory
     private let keys: [Key]
-    private var file: String { "\(folder.path)/data.mdb" }
+    private var file: String { "\(directory.path)/data.mdb" }
 
     init() throws {
-        folder = try TestFolder()
+        directory = try TestDirectory()
         keys = try (0..<200).map { try Key("key-\($0)") }
     }
 
-    private func open() throws -> LMDBBackend { try LMDBBackend(BackendContext(path: folder.path, partitions: 8)) }
+    private func open() throws -> LMDBBackend { try LMDBBackend(BackendContext(path: directory.path, partitions: 8)) }
 
     private func filled(valueLength: Int) throws -> LMDBBackend {
         let backend = try open()

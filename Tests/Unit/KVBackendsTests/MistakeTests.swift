@@ -1,5 +1,5 @@
 import Foundation
-import KVBrokenEngine
+import KVBrokenBackend
 import KVByteStore
 import KVProtocols
 import KVTestSupport
@@ -10,7 +10,7 @@ import Testing
 /// Checks that the conformance suite explains their mistakes to backend authors.
 @Suite struct MistakeTests {
     /// Mistakes that the first failure of the suite must name.
-    private static let basic: [(MistakenStore.Flaw, Mistake)] = [
+    private static let basic: [(FlawedStore.Flaw, Mistake)] = [
         (.absentIsError, .absentKey), (.absentIsEmpty, .absentKey), (.absentIsNext, .absentKey),
         (.keepsPointer, .borrowedBytes), (.cutsAtZero, .borrowedBytes), (.onlyInserts, .noOverwrite),
         (.deleteStoresEmpty, .delete), (.absentDeleteFails, .delete), (.ignoresCase, .keyIdentity),
@@ -21,17 +21,17 @@ import Testing
     ]
 
     /// Mistakes that only a fault reveals, with the beginning of the case's name.
-    private static let underFaults: [(MistakenStore.Flaw, Mistake, String)] = [
+    private static let underFaults: [(FlawedStore.Flaw, Mistake, String)] = [
         (.noSync, .tornWrite, "after a power cut"), (.noDirectorySync, .noSync, "after a power cut"),
         (.commitsEachKey, .notAtomic, "after a power cut"),
         (.readsWaitForWrites, .readsWait, "reads go on while"),
         (.remembersFullDisk, .permanentError, "no space for a single call"),
     ]
 
-    private func suite(_ flaw: MistakenStore.Flaw, external: String = "") throws -> ConformanceSuite {
+    private func suite(_ flaw: FlawedStore.Flaw, external: String = "") throws -> ConformanceSuite {
         let worker: ConformanceWorker = try #require(ConformanceWorker.forTests)
         return ConformanceSuite(
-            MistakenStore.factory, options: ["flaw": .string(flaw.rawValue), "external": .string(external)],
+            FlawedStore.factory, options: ["flaw": .string(flaw.rawValue), "external": .string(external)],
             worker: worker)
     }
 
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(arguments: basic)
-    func `the first failure names the mistake`(flaw: MistakenStore.Flaw, mistake: Mistake) throws {
+    func `the first failure names the mistake`(flaw: FlawedStore.Flaw, mistake: Mistake) throws {
         let suite = try suite(flaw)
         let failure = try #require(throws: ConformanceFailure.self) {
             for test in ConformanceSuite.cases.prefix(ConformanceSuite.basicCases.count) { try suite.run(test) }
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test(arguments: underFaults)
-    func `a fault names the mistake`(flaw: MistakenStore.Flaw, mistake: Mistake, name: String) throws {
+    func `a fault names the mistake`(flaw: FlawedStore.Flaw, mistake: Mistake, name: String) throws {
         let (suite, test) = (try suite(flaw), try test(name))
         let failure = try #require(throws: ConformanceFailure.self) { try suite.run(test) }
         #expect(failure.message.contains(mistake.rawValue), "\(failure)")
@@ -64,12 +64,12 @@ import Testing
 
     @Test func `every mistake is in a table`() {
         let flaws = Set(Self.basic.map(\.0) + Self.underFaults.map(\.0) + [.none, .keepsExternalData])
-        #expect(flaws == Set(MistakenStore.Flaw.allCases))
+        #expect(flaws == Set(FlawedStore.Flaw.allCases))
         #expect(Set(Self.basic.map(\.1) + Self.underFaults.map(\.1)) == Set(Mistake.allCases))
     }
 
     @Test func `an external store is emptied after each case, and gets no faults`() throws {
-        let place = try TestFolder()
+        let place = try TestDirectory()
         let suite = try suite(.none, external: place.path)
         #expect(try suite.checkStore() == .outside)
         #expect(try self.suite(.none).checkStore() == .directory)
@@ -79,16 +79,16 @@ import Testing
     }
 
     @Test func `an external store that cannot be deleted is refused`() throws {
-        let place = try TestFolder()
+        let place = try TestDirectory()
         let suite = try suite(.keepsExternalData, external: place.path)
         let failure = try #require(throws: ConformanceFailure.self) { try suite.checkStore() }
         #expect(failure.message.contains("deleteExternalData"))
     }
 
     @Test func `a store with data is refused untouched`() throws {
-        let (place, directory) = (try TestFolder(), try TestFolder())
+        let (place, directory) = (try TestDirectory(), try TestDirectory())
         let context = BackendContext(path: directory.path, partitions: 8, options: ["external": .string(place.path)])
-        let backend = try MistakenStore.factory.open(context)
+        let backend = try FlawedStore.factory.open(context)
         try backend.put(Key("mine"), [UInt8](repeating: 1, count: 1 << 20))
         #expect(try backend.statistics().bytesOnDisk > 1 << 20, "the external size counts")
         try backend.close()

@@ -6,21 +6,21 @@ import KVTestSupport
 import Testing
 
 @Suite struct OptionDeclarationTests {
-    @Test("a backend opens with exactly the values that it declares", arguments: Engine.builtIn)
-    func agreement(engine: Engine) throws {
-        #expect(engine.factory.declaredOptions.map(\.name) == engine.factory.options)
-        for option in engine.factory.declaredOptions {
+    @Test("a backend opens with exactly the values that it declares", arguments: TestedBackend.builtIn)
+    func agreement(subject: TestedBackend) throws {
+        #expect(subject.factory.declaredOptions.map(\.name) == subject.factory.options)
+        for option in subject.factory.declaredOptions {
             guard case .integer(let range) = option.kind else { continue }
             let valid = [option.defaultValue, .integer(range.lowerBound)]
             let invalid: [OptionValue] = [
                 .integer(range.lowerBound - 1), .integer(range.upperBound + 1), .string(option.defaultValue.text),
             ]
             for value in valid + invalid {
-                let (folder, options) = (try TestFolder(), [option.name: value])
-                let failure = code { try engine.open(folder, options: options).close() }
+                let (directory, options) = (try TestDirectory(), [option.name: value])
+                let failure = code { try subject.open(directory, options: options).close() }
                 #expect(failure == (valid.contains(value) ? nil : .invalid))
-                #expect(engine.factory.rejectedOptions(options).isEmpty == valid.contains(value))
-                withExtendedLifetime(folder) {}
+                #expect(subject.factory.rejectedOptions(options).isEmpty == valid.contains(value))
+                withExtendedLifetime(directory) {}
             }
         }
     }
@@ -32,9 +32,9 @@ import Testing
             source += "static const kv_option_declaration declared[] = {\(entries), {0}};\n"
             source += "const kv_option_declaration *kv_backend_options(void) { return declared; }\n"
         }
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
-        let library = try PluginExamples.compile(source, in: folder.path, flags: ["-pthread"])
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let library = try PluginExamples.compile(source, in: directory.path, flags: ["-pthread"])
         return try BackendRegistry.factory(type: "plugin").describe(["library": .string(library)])
     }
 
@@ -72,8 +72,8 @@ import Testing
     /// RocksDB loses the neighbors of a corrupt record, so it passes only because it declares block checksums.
     @Test(.needsExamples) func `block checksums must be declared`() throws {
         #expect(PluginExamples.failure == nil)
-        let folder = try TestFolder()
-        defer { withExtendedLifetime(folder) {} }
+        let directory = try TestDirectory()
+        defer { withExtendedLifetime(directory) {} }
         let source = """
             #include <dlfcn.h>
             #include "kv_backend.h"
@@ -86,7 +86,8 @@ import Testing
                 return &table;
             }
             """
-        let suite = try PluginExamples.engine(PluginExamples.compile(source, in: folder.path, flags: ["-ldl"])).suite()
+        let suite = try PluginExamples.subject(PluginExamples.compile(source, in: directory.path, flags: ["-ldl"]))
+            .suite()
         let cases = ConformanceSuite.cases.filter { $0.need == .damage }
         #expect(cases.count == 3)
         for test in cases { #expect(throws: ConformanceFailure.self) { try suite.run(test) } }

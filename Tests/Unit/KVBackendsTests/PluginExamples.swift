@@ -26,25 +26,25 @@ enum PluginExamples {
     }()
 
     /// Empty when the examples can't be built, which a test reports. `KV_TEST_PLUGIN` is the path of another library.
-    static let engines: [Engine] = {
+    static let testedBackends: [TestedBackend] = {
         var libraries = !TestRun.isShort && failure == nil ? names.map(path) : []
         if let mine = ProcessInfo.processInfo.environment["KV_TEST_PLUGIN"] { libraries.append(mine) }
-        return libraries.map(engine)
+        return libraries.map(subject)
     }()
 
     static func path(_ name: String) -> String { "\(root)/.build/plugins/libkv_\(name).so" }
 
     /// The registry's `plugin` backend, bound to a library and named after the marker in its directories.
-    static func engine(_ library: String) -> Engine {
+    static func subject(_ library: String) -> TestedBackend {
         @Sendable func context(_ context: BackendContext) -> BackendContext {
             var context = context
             context.options[PluginBackend.libraryOption] = .string(library)
             return context
         }
         do {
-            let type = try PluginBackend.folderType(context(BackendContext(path: "", partitions: 1)))
+            let type = try PluginBackend.directoryType(context(BackendContext(path: "", partitions: 1)))
             let plugin = try BackendRegistry.factory(type: "plugin")
-            return Engine(
+            return TestedBackend(
                 factory: BackendFactory(type: type, summary: "for tests", loadsLibrary: true) {
                     given throws(StorageError) in
                     try plugin.open(context(given))
@@ -54,14 +54,14 @@ enum PluginExamples {
         }
     }
 
-    /// Compiles C into a shared library in `folder`.
+    /// Compiles C into a shared library in `directory`.
     /// - Throws: the compiler's output.
-    static func compile(_ source: String, in folder: String, name: String = "test", flags: [String] = []) throws
+    static func compile(_ source: String, in directory: String, name: String = "test", flags: [String] = []) throws
         -> String
     {
-        let file = "\(folder)/\(name).c"
+        let file = "\(directory)/\(name).c"
         try source.write(toFile: file, atomically: true, encoding: .utf8)
-        let library = "\(folder)/lib\(name).so"
+        let library = "\(directory)/lib\(name).so"
         let environment = ProcessInfo.processInfo.environment
         let compilers = environment["CC"].map { [$0] } ?? ["cc", "clang"]
         let header = "-I\(root)/Sources/Backends/CPlugin"

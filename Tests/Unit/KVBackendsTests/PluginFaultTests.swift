@@ -7,11 +7,11 @@ import Testing
 
 /// How the host handles backends that fail or violate the contract. The backend is `Tests/Support/Plugins/faulty.c`.
 @Suite struct PluginFaultTests {
-    private static let folder = Result { try TestFolder() }
+    private static let directory = Result { try TestDirectory() }
     private static let library = Result {
         try PluginExamples.compile(
             String(contentsOfFile: "\(PluginExamples.root)/Tests/Support/Plugins/faulty.c", encoding: .utf8),
-            in: folder.get().path, name: "faulty")
+            in: directory.get().path, name: "faulty")
     }
 
     private func open(_ fault: String, code: Int64 = 0, extra: [String: OptionValue] = [:]) throws -> any StorageBackend
@@ -20,7 +20,7 @@ import Testing
         options["library"] = .string(try Self.library.get())
         options["fault"] = .string(fault)
         options["code"] = .integer(code)
-        return try PluginBackend(BackendContext(path: Self.folder.get().path, partitions: 8, options: options))
+        return try PluginBackend(BackendContext(path: Self.directory.get().path, partitions: 8, options: options))
     }
 
     private let keys = ["{t}a1", "{t}a2", "{t}b1"].map { Key(unchecked: Array($0.utf8)) }
@@ -56,12 +56,12 @@ import Testing
         try backend.close()
     }
 
-    static let answers: [(Int64, StorageError.Code)] = [
+    static let responses: [(Int64, StorageError.Code)] = [
         (1, .full), (2, .readOnly), (3, .poisoned), (4, .damaged), (5, .inUse), (6, .foreign), (7, .invalid),
         (8, .unsupported), (9, .io), (10, .io), (11, .io), (-1, .io), (Int64(Int32.max), .io), (Int64(Int32.min), .io),
     ]
 
-    @Test("every code of an engine is an error with its text, known or not", arguments: answers)
+    @Test("every code of a backend is an error with its text, known or not", arguments: responses)
     func codes(number: Int64, expected: StorageError.Code) throws {
         let opening = failure { _ = try open("open", code: number) }
         #expect(opening?.code == expected)
@@ -80,20 +80,21 @@ import Testing
             #expect(error?.cause.contains("\n") == false)
             if fault != "close" {
                 let isPoisoned = number == 3
-                #expect((answer(of: backend) == .poisoned) == isPoisoned, "\(fault): poisoned by code \(number)")
+                #expect((respond(of: backend) == .poisoned) == isPoisoned, "\(fault): poisoned by code \(number)")
                 try backend.close()
             }
-            #expect(answer(of: backend) == .closed)
+            #expect(respond(of: backend) == .closed)
             try backend.close()
         }
     }
 
-    private func answer(of backend: any StorageBackend) -> StorageError.Code? {
+    private func respond(of backend: any StorageBackend) -> StorageError.Code? {
         code { _ = try backend.metadata(.node, "absent") }
     }
 
     @Test(
-        "a batch that failed for an unknown reason poisons, one that failed for a known one doesn't", arguments: answers
+        "a batch that failed for an unknown reason poisons, one that failed for a known one doesn't",
+        arguments: responses
     )
     func apply(number: Int64, expected: StorageError.Code) throws {
         let backend = try open("apply", code: number)
@@ -113,11 +114,11 @@ import Testing
         #expect(code { _ = try backend.statistics() } == .poisoned)
         #expect(code { try backend.destroy() } == .poisoned)
         try backend.close()
-        #expect(answer(of: backend) == .closed)
+        #expect(respond(of: backend) == .closed)
         #expect(code { try backend.destroy() } == .closed)
     }
 
-    @Test("an engine that opens without a store is refused")
+    @Test("a backend that opens without a store is refused")
     func noStore() {
         #expect(failure { _ = try open("no store") }?.code == .io)
     }
@@ -143,7 +144,7 @@ import Testing
     @Test(
         "a value that can't be a record is damage",
         arguments: ["negative length", "huge length", "no bytes", "short", "half", "flipped bit"])
-    func damagedValue(fault: String) throws {
+    func corruptValue(fault: String) throws {
         let backend = try filled(fault)
         try backend.apply([.metadata(.node, "n", Array("metadata of more than ten bytes".utf8))])
         #expect(failure { _ = try backend.read(partition, keys[0]) }?.code == .damaged)
@@ -187,7 +188,7 @@ import Testing
 
     @Test(
         "a scan with values that can't be records goes on", arguments: ["unreadable", "huge value", "negative value"])
-    func scanDamage(fault: String) throws {
+    func scanCorruption(fault: String) throws {
         let backend = try filled(fault)
         for values in [true, false] {
             let page = try backend.scan(ScanRequest(partition: partition, limit: 10, values: values))
@@ -198,14 +199,14 @@ import Testing
     }
 
     @Test("figures that can't be are an error", arguments: ["many figures", "bad figure"])
-    func figures(fault: String) throws {
+    func metrics(fault: String) throws {
         let backend = try filled(fault)
         #expect(isBreach(failure { _ = try backend.statistics() }))
         try backend.close()
     }
 
     @Test("a figure's name without a NUL ends with its field, and any number is one")
-    func endlessFigure() throws {
+    func endlessMetric() throws {
         let endless = try filled("endless figure")
         #expect(try endless.statistics().details.map(\.name) == [String(repeating: "f", count: 48)])
         try endless.close()
@@ -214,7 +215,7 @@ import Testing
         try many.close()
     }
 
-    @Test("no call reaches the engine while or after it is closed")
+    @Test("no call reaches the backend while or after it is closed")
     func closing() throws {
         let key = keys[0]
         for round in 0..<20 {

@@ -75,26 +75,26 @@ import Testing
         }
         """
 
-    private func open(_ library: String, _ folder: TestFolder) throws(StorageError) -> any StorageBackend {
+    private func open(_ library: String, _ directory: TestDirectory) throws(StorageError) -> any StorageBackend {
         try BackendRegistry.factory(type: "plugin").open(
             BackendContext(
-                path: folder.path, partitions: 8, options: ["library": .string(library), "other": .integer(1)]))
+                path: directory.path, partitions: 8, options: ["library": .string(library), "other": .integer(1)]))
     }
 
-    private func failure(_ library: String, _ folder: TestFolder) -> StorageError? {
-        #expect(throws: StorageError.self) { _ = try open(library, folder) }
+    private func failure(_ library: String, _ directory: TestDirectory) -> StorageError? {
+        #expect(throws: StorageError.self) { _ = try open(library, directory) }
     }
 
-    @Test("the example engines compile without warnings", .needsExamples)
+    @Test("the example backends compile without warnings", .needsExamples)
     func examples() {
         #expect(PluginExamples.failure == nil)
     }
 
-    @Test("a library with a whole table is an engine, with the capabilities that it claims")
+    @Test("a library with a whole table is a backend, with the capabilities that it claims")
     func good() throws {
-        let folder = try TestFolder()
-        let data = try TestFolder()
-        let library = try PluginExamples.compile(Self.source, in: folder.path)
+        let directory = try TestDirectory()
+        let data = try TestDirectory()
+        let library = try PluginExamples.compile(Self.source, in: directory.path)
         let backend = try open(library, data)
         #expect(
             backend.capabilities
@@ -110,10 +110,10 @@ import Testing
         "of a newer, longer table what is known is read; one may store more than a cluster may have",
         arguments: ["sizeof(kv_backend_table)+64", "200", "UINT32_MAX"])
     func longer(size: String) throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let library = try PluginExamples.compile(
-            Self.source, in: folder.path, flags: ["-DSIZE=\(size)", "-DAT_THE_EDGE", "-DLONGEST=UINT64_MAX"])
-        let backend = try open(library, try TestFolder())
+            Self.source, in: directory.path, flags: ["-DSIZE=\(size)", "-DAT_THE_EDGE", "-DLONGEST=UINT64_MAX"])
+        let backend = try open(library, try TestDirectory())
         #expect(backend.capabilities.maximumValueLength == 64 << 20)
         try backend.close()
     }
@@ -139,9 +139,9 @@ import Testing
             ("-Dkv_backend_plugin=another_name", "it does not export kv_backend_plugin"),
         ])
     func refused(flag: String, reason: String) throws {
-        let folder = try TestFolder()
-        let data = try TestFolder()
-        let library = try PluginExamples.compile(Self.source, in: folder.path, flags: [flag])
+        let directory = try TestDirectory()
+        let data = try TestDirectory()
+        let library = try PluginExamples.compile(Self.source, in: directory.path, flags: [flag])
         let error = failure(library, data)
         #expect(error?.code == .unsupported)
         #expect(error?.path == library)
@@ -151,47 +151,47 @@ import Testing
 
     @Test("a path without a library, and a file that is none, are named")
     func noLibrary() throws {
-        let folder = try TestFolder()
-        let absent = failure("\(folder.path)/absent.so", folder)
-        #expect(absent?.code == .invalid && absent?.path == "\(folder.path)/absent.so")
+        let directory = try TestDirectory()
+        let absent = failure("\(directory.path)/absent.so", directory)
+        #expect(absent?.code == .invalid && absent?.path == "\(directory.path)/absent.so")
         #expect(absent?.message.contains("there is no library at this path") == true)
-        let text = "\(folder.path)/text.so"
+        let text = "\(directory.path)/text.so"
         try "no library".write(toFile: text, atomically: true, encoding: .utf8)
-        for path in [text, folder.path, "libkv_that_nobody_has.so"] {
-            let error = failure(path, folder)
+        for path in [text, directory.path, "libkv_that_nobody_has.so"] {
+            let error = failure(path, directory)
             #expect(error?.code == .invalid && error?.path == path, "\(path)")
             #expect(error?.message.contains("cannot load the library") == true, "\(path)")
             #expect(error?.cause.isEmpty == false, "\(path): the system's own word is missing")
         }
         for path in ["", "a\u{0}b", String(repeating: "x", count: 4096)] {
-            #expect(failure(path, folder)?.code == .invalid, "\(path)")
+            #expect(failure(path, directory)?.code == .invalid, "\(path)")
         }
     }
 
     @Test("a library that needs a symbol that nobody has is refused when it is loaded, not when it is used")
     func missingSymbol() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         let source = Self.source + "\nextern int nobody_has_this(void);\nint use(void) { return nobody_has_this(); }\n"
-        let error = failure(try PluginExamples.compile(source, in: folder.path), folder)
+        let error = failure(try PluginExamples.compile(source, in: directory.path), directory)
         #expect(error?.code == .invalid)
         #expect(error?.cause.contains("nobody_has_this") == true)
     }
 
     @Test("a plugin without a library is refused")
     func noOption() throws {
-        let folder = try TestFolder()
-        let context = BackendContext(path: folder.path, partitions: 8)
+        let directory = try TestDirectory()
+        let context = BackendContext(path: directory.path, partitions: 8)
         let error = #expect(throws: StorageError.self) { _ = try BackendRegistry.open(type: "plugin", context) }
         #expect(error?.code == .invalid)
         #expect(error?.message.contains("library") == true)
     }
 
-    @Test("one plugin's folder is refused by another")
+    @Test("one plugin's directory is refused by another")
     func marker() throws {
-        let folder = try TestFolder()
-        let data = try TestFolder()
-        let one = try PluginExamples.compile(Self.source, in: folder.path, name: "one", flags: ["-DTYPE=\"one\""])
-        let two = try PluginExamples.compile(Self.source, in: folder.path, name: "two", flags: ["-DTYPE=\"two\""])
+        let directory = try TestDirectory()
+        let data = try TestDirectory()
+        let one = try PluginExamples.compile(Self.source, in: directory.path, name: "one", flags: ["-DTYPE=\"one\""])
+        let two = try PluginExamples.compile(Self.source, in: directory.path, name: "two", flags: ["-DTYPE=\"two\""])
         try open(one, data).close()
         try "data".write(toFile: "\(data.path)/file", atomically: true, encoding: .utf8)
         let error = failure(two, data)

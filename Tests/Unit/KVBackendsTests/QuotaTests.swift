@@ -7,12 +7,12 @@ import Testing
 private final class QuotaDisk {
     static let isAvailable = geteuid() == 0 && (try? QuotaDisk()) != nil
 
-    private let image: TestFolder
-    let mount: TestFolder
+    private let image: TestDirectory
+    let mount: TestDirectory
 
     init?() throws {
-        image = try TestFolder()
-        mount = try TestFolder()
+        image = try TestDirectory()
+        mount = try TestDirectory()
         let file = "\(image.path)/btrfs"
         guard run("truncate", "-s", "200M", file), run("mkfs.btrfs", "-q", file),
             run("mount", "-o", "loop", file, mount.path), run("btrfs", "quota", "enable", mount.path),
@@ -35,25 +35,25 @@ private final class QuotaDisk {
 }
 
 @Suite(.serialized, .enabled(if: QuotaDisk.isAvailable, "needs root and a kernel with btrfs")) struct QuotaTests {
-    @Test(arguments: Engine.builtIn.filter(\.isDurable))
-    func `over quota a backend reads, rejects writes, and recovers`(_ engine: Engine) throws {
+    @Test(arguments: TestedBackend.builtIn.filter(\.isDurable))
+    func `over quota a backend reads, rejects writes, and recovers`(_ subject: TestedBackend) throws {
         let disk = try #require(try QuotaDisk())
-        let folder = try TestFolder(in: disk.mount.path)
-        var backend = try engine.open(folder)
+        let directory = try TestDirectory(in: disk.mount.path)
+        var backend = try subject.open(directory)
         let (old, new, large) = (try Key("old"), try Key("new"), [UInt8](repeating: 1, count: 1 << 20))
         try backend.put(old, large)
         try #require(disk.limit("64K"))
         #expect(try backend.value(old) == large)
         #expect(code { try backend.put(new, large) } == .full)
-        if let (file, byte) = ["lmdb": ("lock.mdb", 0), "sqlite": ("kv.sqlite3-shm", 128)][engine.factory.type] {
+        if let (file, byte) = ["lmdb": ("lock.mdb", 0), "sqlite": ("kv.sqlite3-shm", 128)][subject.factory.type] {
             let lock =
-                "import fcntl; fcntl.lockf(open('\(folder.path)/\(file)'), fcntl.LOCK_SH | fcntl.LOCK_NB, 1, \(byte))"
+                "import fcntl; fcntl.lockf(open('\(directory.path)/\(file)'), fcntl.LOCK_SH | fcntl.LOCK_NB, 1, \(byte))"
             #expect(!disk.run("python3", "-c", lock), "other processes must not use the outdated file")
         }
         try #require(disk.limit("none"))
         try backend.put(new, [2])
         try backend.close()
-        backend = try engine.open(folder)
+        backend = try subject.open(directory)
         #expect(try backend.value(old) == large)
         #expect(try backend.value(new) == [2])
         try backend.close()

@@ -5,12 +5,13 @@ import Testing
 
 /// The space that deletes free inside a backend's files, which do not shrink.
 @Suite struct ReusableSpaceTests {
-    private static let engines = Engine.builtIn.filter { ["lmdb", "sqlite"].contains($0.factory.type) }
+    private static let testedBackends = TestedBackend.builtIn.filter { ["lmdb", "sqlite"].contains($0.factory.type) }
 
-    @Test(arguments: engines)
-    func `what was purged counts as reusable, and is used again before the files grow`(_ engine: Engine) throws {
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+    @Test(arguments: testedBackends)
+    func `what was purged counts as reusable, and is used again before the files grow`(_ subject: TestedBackend) throws
+    {
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         let keys = try (0..<400).map { try Key("k\($0)") }
         let value = [UInt8](repeating: 1, count: 10_000)
         func fill() throws {
@@ -25,7 +26,7 @@ import Testing
         }
         #expect(try backend.statistics().bytesReusable > 3 << 20)
         try backend.close()
-        let again = try engine.open(folder)
+        let again = try subject.open(directory)
         let before = try again.statistics()
         #expect(before.bytesReusable > 3 << 20)
         for key in keys[..<200] { try again.apply([.put(key.partition, key, record(key, value))]) }
@@ -51,13 +52,13 @@ import Testing
     @Test
     func `a reader that was killed keeps no pages of lmdb from being used again`() throws {
         try #require(FileManager.default.isExecutableFile(atPath: Self.python), "install python3")
-        let engine = try #require(Engine.named("lmdb"))
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+        let subject = try #require(TestedBackend.named("lmdb"))
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         let reader = Process()
         let pipe = Pipe()
         reader.executableURL = URL(fileURLWithPath: Self.python)
-        reader.arguments = ["-c", Self.killedReader, folder.path]
+        reader.arguments = ["-c", Self.killedReader, directory.path]
         reader.standardOutput = pipe
         try reader.run()
         #expect(pipe.fileHandleForReading.readDataToEndOfFile() == Data("reads\n".utf8))

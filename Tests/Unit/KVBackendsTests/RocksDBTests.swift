@@ -6,10 +6,10 @@ import KVTestSupport
 import Testing
 
 @Suite struct RocksDBTests {
-    private func installed() throws -> Engine {
+    private func installed() throws -> TestedBackend {
         try #require(PluginExamples.failure == nil)
         let factory = RocksDBPlugin.factory(searching: ["/nonexistent", "\(PluginExamples.root)/.build/plugins"])
-        return Engine(factory: FolderMarker.guarding(factory) { _ in RocksDBPlugin.marker })
+        return TestedBackend(factory: FolderMarker.guarding(factory) { _ in RocksDBPlugin.marker })
     }
 
     @Test func `the library is searched next to an installed or built binary, then in the system`() {
@@ -35,41 +35,41 @@ import Testing
     }
 
     @Test(.needsExamples) func `the types rocksdb and plugin open each other's directories`() throws {
-        let (folder, plugin) = (try TestFolder(), try #require(Engine.named("plugin:rocksdb")))
-        for (round, engine) in try [plugin, installed(), plugin].enumerated() {
-            let backend = try engine.open(folder)
+        let (directory, plugin) = (try TestDirectory(), try #require(TestedBackend.named("plugin:rocksdb")))
+        for (round, subject) in try [plugin, installed(), plugin].enumerated() {
+            let backend = try subject.open(directory)
             #expect(try backend.value(Key("k")) == (round == 0 ? nil : [UInt8(round - 1)]))
             try backend.put(Key("k"), [UInt8(round)])
             try backend.close()
         }
-        #expect(try FolderMarker.type(of: folder.path).flatMap(BackendRegistry.type(forMarker:)) == "rocksdb")
+        #expect(try FolderMarker.type(of: directory.path).flatMap(BackendRegistry.type(forMarker:)) == "rocksdb")
     }
 
     @Test(.needsExamples) func `a missing CURRENT file does not destroy the data`() throws {
-        let (folder, engine) = (try TestFolder(), try installed())
-        let backend = try engine.open(folder)
+        let (directory, subject) = (try TestDirectory(), try installed())
+        let backend = try subject.open(directory)
         try backend.put(Key("k"), [1])
         try backend.close()
-        let (current, saved) = ("\(folder.path)/rocksdb/CURRENT", "\(folder.path)/saved")
+        let (current, saved) = ("\(directory.path)/rocksdb/CURRENT", "\(directory.path)/saved")
         try FileManager.default.moveItem(atPath: current, toPath: saved)
-        #expect(code { _ = try engine.open(folder) } == .damaged)
+        #expect(code { _ = try subject.open(directory) } == .damaged)
         try FileManager.default.moveItem(atPath: saved, toPath: current)
-        let reopened = try engine.open(folder)
+        let reopened = try subject.open(directory)
         #expect(try reopened.value(Key("k")) == [1])
         try reopened.close()
-        withExtendedLifetime(folder) {}
+        withExtendedLifetime(directory) {}
     }
 
     @Test(.needsExamples) func `the size on disk is that of the files`() throws {
-        let folder = try TestFolder()
-        let backend = try installed().open(folder)
+        let directory = try TestDirectory()
+        let backend = try installed().open(directory)
         try backend.put(Key("k"), [UInt8](repeating: 7, count: 100_000))
         let reported = try backend.statistics().bytesOnDisk
-        let sizes = try FileManager.default.contentsOfDirectory(atPath: "\(folder.path)/rocksdb").map {
-            try Data(contentsOf: URL(filePath: "\(folder.path)/rocksdb/\($0)")).count
+        let sizes = try FileManager.default.contentsOfDirectory(atPath: "\(directory.path)/rocksdb").map {
+            try Data(contentsOf: URL(filePath: "\(directory.path)/rocksdb/\($0)")).count
         }
         #expect(reported == UInt64(sizes.reduce(0, +)))
         try backend.close()
-        withExtendedLifetime(folder) {}
+        withExtendedLifetime(directory) {}
     }
 }

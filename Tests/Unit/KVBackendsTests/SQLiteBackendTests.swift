@@ -9,18 +9,18 @@ import Testing
 @Suite struct SQLiteBackendTests {
     private static let shell = "/usr/bin/sqlite3"
 
-    private func open(_ folder: TestFolder) throws(StorageError) -> SQLiteBackend {
-        try SQLiteBackend(BackendContext(path: folder.path, partitions: 8))
+    private func open(_ directory: TestDirectory) throws(StorageError) -> SQLiteBackend {
+        try SQLiteBackend(BackendContext(path: directory.path, partitions: 8))
     }
 
     @Test("the sqlite3 shell reads the table while the backend is open")
     func readableWithShell() throws {
         try #require(FileManager.default.isExecutableFile(atPath: Self.shell), "install the sqlite3 shell")
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("mykey"), Array("myvalue".utf8), 42)
         try backend.put(Key("gone"), nil, 43)
-        let file = "\(folder.path)/kv.sqlite3"
+        let file = "\(directory.path)/kv.sqlite3"
         let query = "SELECT key, CAST(value AS TEXT), sequence FROM records ORDER BY sequence"
         #expect(output(of: Self.shell, ["-readonly", file, query]) == "mykey|myvalue|42\ngone||43\n")
         #expect(output(of: Self.shell, ["-readonly", file, "PRAGMA integrity_check"]) == "ok\n")
@@ -32,14 +32,14 @@ import Testing
 
     @Test("a small batch is added to the log and does not move it into the database")
     func logGrows() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         for number in 1...50 as ClosedRange<UInt64> { try backend.put(Key("key"), [1], number) }
         let log = try #require(try backend.statistics().details.first { $0.name == "log_bytes" })
         // A batch adds at least one page of 4 KiB; a log that is checkpointed each time restarts each time.
         #expect(log.value >= 50 * 4096)
         try backend.close()
-        #expect(folder.files.map { ($0 as NSString).lastPathComponent } == ["kv.sqlite3"])
+        #expect(directory.files.map { ($0 as NSString).lastPathComponent } == ["kv.sqlite3"])
     }
 
     @Test(
@@ -54,13 +54,13 @@ import Testing
         #expect(error.cause == String(cString: strerror(number)))
     }
 
-    @Test("of a folder that can't be synced the reason is told")
+    @Test("of a directory that can't be synced the reason is told")
     func unsynced() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         try FileManager.default.createSymbolicLink(
-            atPath: "\(folder.path)/kv.sqlite3-wal", withDestinationPath: folder.path)
-        #expect(code { try SQLiteFiles.sync(folder.path) } == .foreign)
-        #expect(code { try SQLiteFiles.sync("\(folder.path)/nothing") } == .io)
+            atPath: "\(directory.path)/kv.sqlite3-wal", withDestinationPath: directory.path)
+        #expect(code { try SQLiteFiles.sync(directory.path) } == .foreign)
+        #expect(code { try SQLiteFiles.sync("\(directory.path)/nothing") } == .io)
     }
 
     @Test(
@@ -84,18 +84,18 @@ import Testing
 
     @Test("a database of another program is refused")
     func foreign() throws {
-        let folder = try TestFolder()
-        let file = "\(folder.path)/kv.sqlite3"
+        let directory = try TestDirectory()
+        let file = "\(directory.path)/kv.sqlite3"
         try #require(output(of: Self.shell, [file, "CREATE TABLE t(x)"]) != nil)
-        #expect(code { _ = try open(folder) } == .foreign)
+        #expect(code { _ = try open(directory) } == .foreign)
         try Data(repeating: 7, count: 10_000).write(to: URL(fileURLWithPath: file))
-        #expect(code { _ = try open(folder) } == .damaged)
+        #expect(code { _ = try open(directory) } == .damaged)
     }
 
     @Test("the log is moved into the database before it grows without bound")
     func checkpoints() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         let keys = try (0..<64).map { try Key("k\($0)") }
         for round in 0..<20 as Range<UInt64> {
             try backend.apply(
@@ -106,7 +106,7 @@ import Testing
         let log = try #require(try backend.statistics().details.first { $0.name == "log_bytes" })
         #expect(log.value < 64 << 20)
         try backend.close()
-        #expect(folder.files.map { ($0 as NSString).lastPathComponent } == ["kv.sqlite3"])
+        #expect(directory.files.map { ($0 as NSString).lastPathComponent } == ["kv.sqlite3"])
     }
 }
 #endif

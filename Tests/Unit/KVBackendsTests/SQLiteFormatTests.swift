@@ -8,13 +8,13 @@ import Testing
 @testable import KVSQLiteBackend
 
 @Suite struct SQLiteFormatTests {
-    private let folder: TestFolder
-    private var file: String { "\(folder.path)/kv.sqlite3" }
+    private let directory: TestDirectory
+    private var file: String { "\(directory.path)/kv.sqlite3" }
 
-    init() throws { folder = try TestFolder() }
+    init() throws { directory = try TestDirectory() }
 
     private func open(level: Int) throws(StorageError) -> SQLiteBackend {
-        var context = BackendContext(path: folder.path, partitions: 8)
+        var context = BackendContext(path: directory.path, partitions: 8)
         context.level = level
         return try SQLiteBackend(context)
     }

@@ -8,21 +8,21 @@ import Testing
 
 /// Another program, such as the sqlite3 shell, has the database open with a transaction in progress.
 @Suite struct SQLiteSharingTests {
-    private func open(_ folder: TestFolder) throws(StorageError) -> SQLiteBackend {
-        try SQLiteBackend(BackendContext(path: folder.path, partitions: 8))
+    private func open(_ directory: TestDirectory) throws(StorageError) -> SQLiteBackend {
+        try SQLiteBackend(BackendContext(path: directory.path, partitions: 8))
     }
 
-    private func connect(to folder: TestFolder, _ commands: String) throws -> SQLiteConnection {
-        let connection = try SQLiteConnection("\(folder.path)/kv.sqlite3", .writing)
+    private func connect(to directory: TestDirectory, _ commands: String) throws -> SQLiteConnection {
+        let connection = try SQLiteConnection("\(directory.path)/kv.sqlite3", .writing)
         try connection.execute(commands)
         return connection
     }
 
     @Test func `a batch is refused as in use while another program writes, and taken afterwards`() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("key"), [1])
-        let shell = try connect(to: folder, "BEGIN IMMEDIATE")
+        let shell = try connect(to: directory, "BEGIN IMMEDIATE")
         #expect(code { try backend.put(Key("key"), [2]) } == .inUse)
         #expect(try backend.value(Key("key")) == [1])
         try shell.execute("ROLLBACK")
@@ -34,8 +34,8 @@ import Testing
     /// The last process to close a database removes its log. The locks that show other processes are lost as soon as
     /// this process closes any descriptor of the file.
     @Test func `a shell that opens and closes the database leaves the log to who still writes it`() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("key"), [1])
         let look = """
             import sqlite3, sys
@@ -43,12 +43,12 @@ import Testing
             shell.execute("SELECT COUNT(*) FROM records").fetchone()
             shell.close()
             """
-        #expect(output(of: "/usr/bin/env", ["python3", "-c", look, "\(folder.path)/kv.sqlite3"]) != nil)
+        #expect(output(of: "/usr/bin/env", ["python3", "-c", look, "\(directory.path)/kv.sqlite3"]) != nil)
         try backend.put(Key("key"), [2])
         // The copy is the state after a crash, when only the content of the directory remains.
-        let copy = try TestFolder()
+        let copy = try TestDirectory()
         for name in ["kv.sqlite3", "kv.sqlite3-wal"] {
-            try FileManager.default.copyItem(atPath: "\(folder.path)/\(name)", toPath: "\(copy.path)/\(name)")
+            try FileManager.default.copyItem(atPath: "\(directory.path)/\(name)", toPath: "\(copy.path)/\(name)")
         }
         let next = try open(copy)
         #expect(try next.value(Key("key")) == [2])
@@ -57,10 +57,10 @@ import Testing
     }
 
     @Test func `batches are taken while another program reads`() throws {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("key"), [1])
-        let shell = try connect(to: folder, "BEGIN; SELECT COUNT(*) FROM records")
+        let shell = try connect(to: directory, "BEGIN; SELECT COUNT(*) FROM records")
         for number in 2...50 as ClosedRange<UInt8> { try backend.put(Key("key"), [number]) }
         #expect(try backend.value(Key("key")) == [50])
         try shell.execute("COMMIT")
@@ -75,7 +75,7 @@ import Testing
         try backend.close()
     }
 
-    @Test func `a folder opens while another program reads from the log, not while it writes`() throws {
+    @Test func `a directory opens while another program reads from the log, not while it writes`() throws {
         let copy = try leftBehind()
         let shell = try connect(to: copy, "BEGIN; SELECT COUNT(*) FROM records")
         let log = try Data(contentsOf: URL(fileURLWithPath: "\(copy.path)/kv.sqlite3-wal"))
@@ -96,9 +96,9 @@ import Testing
     }
 
     @Test func `a reader that stays holds the log up, is told of, and holds up no batch`() throws {
-        let folder = try TestFolder()
-        try open(folder).close()
-        let connection = try SQLiteConnection("\(folder.path)/kv.sqlite3", .writing)
+        let directory = try TestDirectory()
+        try open(directory).close()
+        let connection = try SQLiteConnection("\(directory.path)/kv.sqlite3", .writing)
         let writer = try SQLiteWriter(connection, checkpointPages: 4, restartPages: 16)
         let key = try Key("key")
         func write(_ count: UInt64) throws {
@@ -109,7 +109,7 @@ import Testing
         }
         try write(20)
         #expect(!writer.isLogHeld)
-        let shell = try connect(to: folder, "BEGIN; SELECT COUNT(*) FROM records")
+        let shell = try connect(to: directory, "BEGIN; SELECT COUNT(*) FROM records")
         try write(20)
         #expect(writer.isLogHeld)
         try shell.execute("COMMIT")
@@ -119,12 +119,12 @@ import Testing
     }
 
     /// The files as a killed process leaves them. The log may not have reached the disk.
-    private func leftBehind() throws -> TestFolder {
-        let folder = try TestFolder()
-        let backend = try open(folder)
+    private func leftBehind() throws -> TestDirectory {
+        let directory = try TestDirectory()
+        let backend = try open(directory)
         try backend.put(Key("key"), [1])
-        let copy = try TestFolder()
-        for file in folder.files where !file.hasSuffix("-shm") {
+        let copy = try TestDirectory()
+        for file in directory.files where !file.hasSuffix("-shm") {
             try FileManager.default.copyItem(
                 atPath: file, toPath: "\(copy.path)/\((file as NSString).lastPathComponent)")
         }

@@ -16,10 +16,10 @@ import Testing
 
     @Test(arguments: ["key", "key DESC", "partition, key", "sequence"], [8, 9])
     func `an index that a user added neither counts as corruption nor hides it`(_ columns: String, level: Int) throws {
-        let folder = try TestFolder()
-        var context = BackendContext(path: folder.path, partitions: 8)
+        let directory = try TestDirectory()
+        var context = BackendContext(path: directory.path, partitions: 8)
         context.level = level
-        let file = URL(fileURLWithPath: "\(folder.path)/kv.sqlite3")
+        let file = URL(fileURLWithPath: "\(directory.path)/kv.sqlite3")
         let keys = try (10..<70).map { try Key("key-\($0)") }
         var backend = try SQLiteBackend(context)
         try backend.apply(keys.map { .put($0.partition, $0, record($0, [1])) })

@@ -23,9 +23,9 @@ import Testing
 
         var isEmpty: Bool { events.withLock(\.isEmpty) }
         /// The corrupt keys; `nil` if anything else was reported.
-        var damaged: [Key]? {
+        var corrupt: [Key]? {
             events.withLock { events in
-                let keys = events.compactMap { if case .damaged(_, let key, _) = $0 { key } else { nil } }
+                let keys = events.compactMap { if case .corruptRecord(_, let key, _) = $0 { key } else { nil } }
                 return keys.count == events.count ? keys.sorted() : nil
             }
         }
@@ -39,8 +39,8 @@ import Testing
     }
 
     private func finishPass(_ scrubber: inout Scrubber, _ now: inout UInt64) {
-        let target = scrubber.figures.passes + 1
-        while scrubber.figures.passes < target {
+        let target = scrubber.metrics.passes + 1
+        while scrubber.metrics.passes < target {
             switch scrubber.step(now: now) {
             case .worked: break
             case .wait(let milliseconds): now += milliseconds
@@ -51,10 +51,10 @@ import Testing
 
     @Test(
         "a bit that flipped in a record that nobody reads is found within one pass",
-        arguments: Engine.durable.filter(\.isolatesDamage))
-    func coldDamage(engine: Engine) throws {
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+        arguments: TestedBackend.durable.filter(\.isolatesCorruption))
+    func coldCorruption(subject: TestedBackend) throws {
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         var batch: [StorageOperation] = []
         for number in 0..<300 {
             let key = try Key("key\(number)")
@@ -64,25 +64,25 @@ import Testing
         try backend.apply(batch)
         try backend.close()
         let bad = try [Key("key3"), Key("key299")]
-        for key in bad { try flipBit(in: folder.path, key, Array("value \(key) ".replacing("key", with: "").utf8)) }
-        let reopened = try engine.open(folder)
+        for key in bad { try flipBit(in: directory.path, key, Array("value \(key) ".replacing("key", with: "").utf8)) }
+        let reopened = try subject.open(directory)
         let findings = Findings()
         var scrubber = scrubber(reopened, findings)
         var now: UInt64 = 0
         finishPass(&scrubber, &now)
-        #expect(findings.damaged == bad.sorted())
-        #expect(scrubber.figures.damaged == 2)
-        #expect(scrubber.figures.records == 298)
-        #expect(scrubber.figures.unreadable == 0)
+        #expect(findings.corrupt == bad.sorted())
+        #expect(scrubber.metrics.corrupt == 2)
+        #expect(scrubber.metrics.records == 298)
+        #expect(scrubber.metrics.unreadable == 0)
         try reopened.close()
         finishPass(&scrubber, &now)
-        #expect(scrubber.figures.passes == 1, "it ends with the backend")
+        #expect(scrubber.metrics.passes == 1, "it ends with the backend")
     }
 
-    @Test("nothing is found while batches replace, purge and wipe", arguments: Engine.all)
-    func concurrentBatches(engine: Engine) throws {
-        let folder = try TestFolder()
-        let backend = try engine.open(folder)
+    @Test("nothing is found while batches replace, purge and wipe", arguments: TestedBackend.all)
+    func concurrentBatches(subject: TestedBackend) throws {
+        let directory = try TestDirectory()
+        let backend = try subject.open(directory)
         let findings = Findings()
         let isOver = Atomic<Bool>(false)
         let failure = Mutex<String?>(nil)
@@ -120,8 +120,8 @@ import Testing
         repeat { finishPass(&scrubber, &now) } while !isOver.load(ordering: .relaxed)
         writer.join()
         #expect(failure.withLock { $0 } == nil)
-        #expect(findings.isEmpty, "\(findings.damaged ?? [])")
-        #expect(scrubber.figures.passes > 0)
+        #expect(findings.isEmpty, "\(findings.corrupt ?? [])")
+        #expect(scrubber.metrics.passes > 0)
         try backend.close()
     }
 }

@@ -16,7 +16,7 @@ import Testing
     private let keys = (0..<12).map { Key(unchecked: Array("\(["key", "~~", "é"][$0 % 3])\($0)".utf8)) }
 
     private func open(_ store: any StorageBackend, limit: Int = 40, hasBegun: Bool = false) throws -> SplittingBackend {
-        var habits = LaxBackend.Habits()
+        var habits = LaxBackend.Quirks()
         habits.maximumValueLength = limit
         let lax = LaxBackend(store, partitions: Self.partitions, habits: habits)
         return try SplittingBackend(lax, partitions: Self.partitions, hasBegun: hasBegun) { 0x0123_4567_89ab_cdef }
@@ -148,15 +148,17 @@ import Testing
     }
 
     @Test func `the first split value locks out earlier releases, and survives a higher limit`() throws {
-        let folder = try TestFolder()
+        let directory = try TestDirectory()
         func open(limit: Int) throws -> any StorageBackend {
-            var habits = LaxBackend.Habits()
+            var habits = LaxBackend.Quirks()
             habits.maximumValueLength = limit
             let factory = FolderMarker.guarding(LaxBackend.factory("lax", over: SQLiteBackend.factory, habits: habits))
-            let context = BackendContext(path: folder.path, partitions: Self.partitions)
+            let context = BackendContext(path: directory.path, partitions: Self.partitions)
             return try BackendRegistry.open(type: "lax", context, in: [factory])
         }
-        func marker() throws -> String { try String(contentsOfFile: "\(folder.path)/.backend-type", encoding: .utf8) }
+        func marker() throws -> String {
+            try String(contentsOfFile: "\(directory.path)/.backend-type", encoding: .utf8)
+        }
         let backend = try open(limit: 100)
         try backend.apply([put(keys[0], 100, 1)])
         #expect(try marker() == "format 1\ntype lax\npartitions 4\n")

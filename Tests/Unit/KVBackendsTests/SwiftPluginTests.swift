@@ -11,7 +11,7 @@ import Testing
         .deletingLastPathComponent().appending(path: "libkv_swift_plugin.so").path
 
     @Test(.enabled(if: FileManager.default.fileExists(atPath: library)), arguments: ConformanceSuite.cases)
-    func `an exported engine passes every case`(test: ConformanceCase) throws {
+    func `an exported backend passes every case`(test: ConformanceCase) throws {
         let suite = ConformanceSuite(
             try BackendRegistry.factory(type: "plugin"),
             options: [BackendFactory.libraryOption: .string(Self.library)], worker: ConformanceWorker.forTests)

@@ -6,20 +6,20 @@ import KVTestSupport
 import Testing
 
 /// A named backend, so that a test's report identifies it.
-struct Engine: Sendable, CustomTestStringConvertible {
+struct TestedBackend: Sendable, CustomTestStringConvertible {
     let factory: BackendFactory
     /// The shared library of a plugin.
     var library: String?
 
     /// Every backend that was compiled in, except those that need a library.
     static let builtIn = BackendRegistry.standard.filter { !$0.loadsLibrary && $0.type != "rocksdb" }
-        .map { Engine(factory: $0) }
+        .map { TestedBackend(factory: $0) }
     /// The built-in backends and the plugins of this repository.
-    static let all = builtIn + PluginExamples.engines
+    static let all = builtIn + PluginExamples.testedBackends
     /// The backends that keep data on a disk.
     static let durable = all.filter(\.isDurable)
 
-    static func named(_ type: String) -> Engine? { all.first { $0.factory.type == type } }
+    static func named(_ type: String) -> TestedBackend? { all.first { $0.factory.type == type } }
 
     var testDescription: String { factory.type }
 
@@ -28,7 +28,7 @@ struct Engine: Sendable, CustomTestStringConvertible {
 
     /// Whether a corrupt value affects only its own record. RocksDB has one checksum for a block of many records, and
     /// returns none of them when it fails.
-    var isolatesDamage: Bool { factory.type != "plugin:rocksdb" }
+    var isolatesCorruption: Bool { factory.type != "plugin:rocksdb" }
 
     /// The suite for this backend, configured so that a worker can also find the backend.
     func suite(seed: UInt64 = 1, worker: ConformanceWorker? = nil) throws -> ConformanceSuite {
@@ -39,10 +39,10 @@ struct Engine: Sendable, CustomTestStringConvertible {
     }
 
     func open(
-        _ folder: TestFolder, partitions: Int = ConformanceSuite.partitions, options: [String: OptionValue] = [:]
+        _ directory: TestDirectory, partitions: Int = ConformanceSuite.partitions, options: [String: OptionValue] = [:]
     ) throws(StorageError) -> any StorageBackend {
         ConformanceWorker.awaitStarts()
-        return try factory.open(BackendContext(path: folder.path, partitions: partitions, options: options))
+        return try factory.open(BackendContext(path: directory.path, partitions: partitions, options: options))
     }
 }
 
@@ -61,9 +61,11 @@ func output(of program: String, _ arguments: [String]) -> String? {
     return process.terminationStatus == 0 ? String(decoding: data, as: UTF8.self) : nil
 }
 
-/// Flips one bit in every occurrence of `value` in the files of `folder`.
+/// Flips one bit in every occurrence of `value` in the files of `directory`.
 @Sendable
-func flipBit(in folder: String, _ key: Key, _ value: [UInt8]) throws { try StoredBytes.flipBit(folder, key, value) }
+func flipBit(in directory: String, _ key: Key, _ value: [UInt8]) throws {
+    try StoredBytes.flipBit(directory, key, value)
+}
 
 extension ConformanceWorker {
     /// The executable that runs backends for tests. It is next to the test bundle.
@@ -73,8 +75,8 @@ extension ConformanceWorker {
         ]
         let arguments = CommandLine.arguments.first.map { [($0 as NSString).deletingLastPathComponent] } ?? []
         for place in places.compactMap(\.self) + arguments {
-            for folder in [place, (place as NSString).deletingLastPathComponent] {
-                let path = "\(folder)/kv-conformance-worker"
+            for directory in [place, (place as NSString).deletingLastPathComponent] {
+                let path = "\(directory)/kv-conformance-worker"
                 if FileManager.default.isExecutableFile(atPath: path) { return ConformanceWorker(executable: path) }
             }
         }

@@ -9,14 +9,14 @@ import Testing
 
 /// Mapped memory beyond the end of a truncated file raises the same signal as a block that the disk cannot read.
 @Suite struct UnreadableBlockTests {
-    private let folder: TestFolder
+    private let directory: TestDirectory
     private let backend: LMDBBackend
     private let keys: [Key]
     private let value = [UInt8](repeating: 1, count: 10_000)
 
     init() throws {
-        folder = try TestFolder()
-        backend = try LMDBBackend(BackendContext(path: folder.path, partitions: 8))
+        directory = try TestDirectory()
+        backend = try LMDBBackend(BackendContext(path: directory.path, partitions: 8))
         keys = try (0..<200).map { try Key("k\($0)") }
         for key in keys { try backend.apply([.put(key.partition, key, record(key, value))]) }
     }
@@ -24,11 +24,11 @@ import Testing
     /// Truncates the second half of the file, which holds some of the values.
     private func cutFile() throws {
         let length = try #require(
-            try FileManager.default.attributesOfItem(atPath: "\(folder.path)/data.mdb")[.size] as? Int)
-        try #require(truncate("\(folder.path)/data.mdb", off_t(length / 2)) == 0)
+            try FileManager.default.attributesOfItem(atPath: "\(directory.path)/data.mdb")[.size] as? Int)
+        try #require(truncate("\(directory.path)/data.mdb", off_t(length / 2)) == 0)
     }
 
-    @Test func `a value that can't be read is damaged, and others are given out`() throws {
+    @Test func `a value that can't be read is corrupt, and others are given out`() throws {
         let last = try #require(keys.last)
         // The tree's own pages, which each batch writes after everything else, must stay readable.
         for _ in 0..<2 { try backend.apply([.purge(keys[0].partition, keys[0])]) }
@@ -43,8 +43,8 @@ import Testing
     }
 
     @Test func `the startup check leaves partitions that can't be scanned to later reads`() throws {
-        let check = try #require(try EngineCheck(backend, seed: 1))
-        try #require(truncate("\(folder.path)/data.mdb", off_t(2 * getpagesize())) == 0)
+        let check = try #require(try BackendCheck(backend, seed: 1))
+        try #require(truncate("\(directory.path)/data.mdb", off_t(2 * getpagesize())) == 0)
         #expect(try check.changed([PartitionDigest?](repeating: PartitionDigest(), count: 8)).isEmpty)
         #expect(code { _ = try backend.value(keys[0]) } == .damaged)
     }
@@ -56,11 +56,11 @@ import Testing
         #expect(code { try backend.apply([.metadata(.node, "name", [1])]) } == .damaged)
         try backend.close()
         // LMDB can't end the interrupted transaction.
-        #expect(code { _ = try LMDBBackend(BackendContext(path: folder.path, partitions: 8)) } == .inUse)
+        #expect(code { _ = try LMDBBackend(BackendContext(path: directory.path, partitions: 8)) } == .inUse)
         for name in ["data.mdb", "lock.mdb"] {
-            try #require(rename("\(folder.path)/\(name)", "\(folder.path)/old-\(name)") == 0)
+            try #require(rename("\(directory.path)/\(name)", "\(directory.path)/old-\(name)") == 0)
         }
-        let empty = try LMDBBackend(BackendContext(path: folder.path, partitions: 8))
+        let empty = try LMDBBackend(BackendContext(path: directory.path, partitions: 8))
         try empty.put(keys[0], [2])
         #expect(try empty.value(keys[0]) == [2])
     }

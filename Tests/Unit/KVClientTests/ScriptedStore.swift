@@ -118,11 +118,11 @@ final class ScriptedStore: Sendable {
             case .body: break
             case .end:
                 guard let head else { return }
-                answer(store.reply(to: head), context)
+                respond(store.reply(to: head), context)
             }
         }
 
-        private func answer(_ reply: Reply, _ context: ChannelHandlerContext) {
+        private func respond(_ reply: Reply, _ context: ChannelHandlerContext) {
             var missing = 0
             switch reply.end {
             case .silence: return

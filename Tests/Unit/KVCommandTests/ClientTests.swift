@@ -56,15 +56,15 @@ import Testing
         }
     }
 
-    @Test func `a folder is the same wherever the next command is called`() throws {
+    @Test func `a directory is the same wherever the next command is called`() throws {
         let here = FileManager.default.currentDirectoryPath
         let path = here == "/" ? "/data/w" : "\(here)/data/w"
         for text in ["data/w", "data/w/", "./data/../data//w", path] {
-            #expect(BackendPlace(type: "file", path: text).path == path)
-            #expect(try BackendPlace("file:\(text)").path == path)
+            #expect(BackendLocation(type: "file", path: text).path == path)
+            #expect(try BackendLocation("file:\(text)").path == path)
         }
-        #expect(BackendPlace(type: "file", path: "/").path == "/")
-        #expect(throws: CommandFailure.self) { try BackendPlace.existing("") }
+        #expect(BackendLocation(type: "file", path: "/").path == "/")
+        #expect(throws: CommandFailure.self) { try BackendLocation.existing("") }
     }
 
     @Test(arguments: [

@@ -49,10 +49,10 @@ import Testing
     func `what another server says is neither a key's absence nor a known outcome`(
         _ status: Int, _ code: CommandFailure.Code
     ) {
-        let answer = ServerAnswer(status: status, body: Array("<html>".utf8), headers: ["server": "nginx"])
-        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: true).code == code)
-        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: false).code == .error)
-        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: false).message.contains("nginx"))
+        let response = ServerResponse(status: status, body: Array("<html>".utf8), headers: ["server": "nginx"])
+        #expect(Endpoint.foreign(response, from: "http://h", isWrite: true).code == code)
+        #expect(Endpoint.foreign(response, from: "http://h", isWrite: false).code == .error)
+        #expect(Endpoint.foreign(response, from: "http://h", isWrite: false).message.contains("nginx"))
     }
 
     @Test(arguments: [
@@ -67,7 +67,7 @@ import Testing
     @Test func `no other attempt finds another address, or a shorter answer`() {
         let client = Endpoint(url: "h:1", timeout: .seconds(1))
         for error in [HTTPClientError.invalidURL, .emptyHost, .emptyScheme] {
-            let failure = client.failure(Silence(error), isWrite: true)
+            let failure = client.failure(TransportFailure(error), isWrite: true)
             #expect(!failure.isTransient)
             #expect(failure.code == .error, "nothing was sent")
         }
@@ -76,15 +76,15 @@ import Testing
             for error in [NIOTooManyBytesError(maxBytes: 5), CancellationError(), HTTPClientError.cancelled]
                 as [any Error]
             {
-                let failure = client.failure(Silence(error), isWrite: isWrite)
+                let failure = client.failure(TransportFailure(error), isWrite: isWrite)
                 #expect(!failure.isTransient && failure.code == code, "\(error)")
             }
             for error in [HTTPClientError.readTimeout, .remoteConnectionClosed, .deadlineExceeded] {
-                let failure = client.failure(Silence(error), isWrite: isWrite)
+                let failure = client.failure(TransportFailure(error), isWrite: isWrite)
                 #expect(failure.isTransient && failure.code == code, "\(error)")
             }
-            #expect(client.failure(Silence(HTTPClientError.connectTimeout), isWrite: isWrite).code == .error)
-            #expect(client.failure(Silence(HTTPClientError.connectTimeout), isWrite: isWrite).isTransient)
+            #expect(client.failure(TransportFailure(HTTPClientError.connectTimeout), isWrite: isWrite).code == .error)
+            #expect(client.failure(TransportFailure(HTTPClientError.connectTimeout), isWrite: isWrite).isTransient)
         }
     }
 

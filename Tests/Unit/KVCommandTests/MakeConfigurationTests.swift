@@ -18,7 +18,7 @@ import Testing
         let configuration = try ClusterConfiguration.load(
             text: command.text, source: "test", overrides: Overrides(), knownBackends: BackendRegistry.standard)
         #expect(configuration.nodes.count == nodes)
-        #expect(configuration.securityFolder == security)
+        #expect(configuration.securityDirectory == security)
         let addresses = configuration.nodes.flatMap { ["\($0.listen)", "\($0.peerListen)"] }
         #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }

@@ -38,8 +38,8 @@ import Testing
 
     @Test func `what a partition could not tell is asked for again`() async throws {
         let clock = Clock()
-        var answers = [page(incomplete: [3]), page(incomplete: [3, 4]), page()]
-        let taken = try await SaveSnapshot.page(clock.repetition(.seconds(30))) { answers.removeFirst() }
+        var responses = [page(incomplete: [3]), page(incomplete: [3, 4]), page()]
+        let taken = try await SaveSnapshot.page(clock.repetition(.seconds(30))) { responses.removeFirst() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 2)
     }

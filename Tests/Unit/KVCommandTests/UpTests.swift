@@ -6,31 +6,31 @@ import Testing
 @testable import kv
 
 @Suite struct UpTests {
-    private func withFolder(_ body: (String) throws -> Void) throws {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("kv-up-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(at: folder) } }
-        try body(folder.path)
+    private func withDirectory(_ body: (String) throws -> Void) throws {
+        let directory = FileManager.default.temporaryDirectory.appendingPathComponent("kv-up-\(UUID().uuidString)")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(at: directory) } }
+        try body(directory.path)
     }
 
     @Test func `a second instance is told which process holds the cluster`() throws {
-        try withFolder { folder in
-            var first: InstanceLock? = try InstanceLock(path: "\(folder)/new/c.up")
-            let error = #expect(throws: CommandFailure.self) { _ = try InstanceLock(path: "\(folder)/new/c.up") }
+        try withDirectory { directory in
+            var first: InstanceLock? = try InstanceLock(path: "\(directory)/new/c.up")
+            let error = #expect(throws: CommandFailure.self) { _ = try InstanceLock(path: "\(directory)/new/c.up") }
             #expect(error?.message.contains("process \(ProcessInfo.processInfo.processIdentifier) ") == true)
             #expect(first != nil)
             first = nil
-            _ = try InstanceLock(path: "\(folder)/new/c.up")
+            _ = try InstanceLock(path: "\(directory)/new/c.up")
         }
     }
 
     @Test func `a log that is full becomes the old one`() throws {
-        try withFolder { folder in
-            let log = try LogFile(path: "\(folder)/data/w.log")
+        try withDirectory { directory in
+            let log = try LogFile(path: "\(directory)/data/w.log")
             log.append(String(repeating: "x", count: LogFile.maximumLength - 1))
             log.append("new")
-            #expect(try String(contentsOfFile: "\(folder)/data/w.log", encoding: .utf8) == "new\n")
-            #expect(FileManager.default.fileExists(atPath: "\(folder)/data/w.log.1"))
+            #expect(try String(contentsOfFile: "\(directory)/data/w.log", encoding: .utf8) == "new\n")
+            #expect(FileManager.default.fileExists(atPath: "\(directory)/data/w.log.1"))
         }
     }
 
@@ -39,7 +39,7 @@ import Testing
         let delays = (0..<8).map { _ in backOff.delay(afterRunning: .zero) }
         #expect(delays.prefix(3) == [.milliseconds(250), .milliseconds(500), .seconds(1)])
         #expect(delays.last == BackOff.longest)
-        #expect(backOff.delay(afterRunning: BackOff.well) == BackOff.shortest)
+        #expect(backOff.delay(afterRunning: BackOff.healthyUptime) == BackOff.shortest)
     }
 
     @Test func `every process is told its part and where its log is`() throws {

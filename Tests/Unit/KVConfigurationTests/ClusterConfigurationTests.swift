@@ -256,13 +256,13 @@ import Testing
         ("data/worker1", true), ("./data//x/../worker1/", true), ("data/worker1/inner", true), ("data", true),
         ("data/worker10", false), ("/data/worker1", false), ("../data/worker1", false),
     ])
-    func `two processes of one machine can't share a folder`(path: String, isShared: Bool) throws {
+    func `two processes of one machine can't share a directory`(path: String, isShared: Bool) throws {
         let problems = Fixture.problems(try Fixture.changed([("nodes.1.backend.path", "\"\(path)\"")]))
         #expect(problems.isEmpty != isShared)
         #expect(problems.allSatisfy { $0.path == "$.nodes[1].backend.path" })
     }
 
-    @Test func `different machines may use the same ports and folders`() throws {
+    @Test func `different machines may use the same ports and directories`() throws {
         let node = { (number: Int) in
             """
             {"name": "n\(number)", "listen": "0.0.0.0:80", "peer_listen": "0.0.0.0:90", "advertise": "n\(number):80",

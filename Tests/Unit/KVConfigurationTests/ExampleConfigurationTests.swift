@@ -7,19 +7,19 @@ import Testing
 
 /// Checks that the files in `configs` match their descriptions.
 @Suite struct ExampleConfigurationTests {
-    private static let folder = Repository.root.appending(path: "configs")
+    private static let directory = Repository.root.appending(path: "configs")
 
     private func text(_ name: String) throws -> String {
-        try String(contentsOf: Self.folder.appending(path: name), encoding: .utf8)
+        try String(contentsOf: Self.directory.appending(path: name), encoding: .utf8)
     }
 
     private func load(_ name: String) throws -> ClusterConfiguration {
         try ClusterConfiguration.load(
-            path: Self.folder.appending(path: name).path, knownBackends: Fixture.backends)
+            path: Self.directory.appending(path: name).path, knownBackends: Fixture.backends)
     }
 
     @Test func `every file in configs is valid`() throws {
-        let names = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path)
+        let names = try FileManager.default.contentsOfDirectory(atPath: Self.directory.path)
         let examples = names.filter { $0.hasSuffix(".json") && $0 != "cluster.schema.json" }
         #expect(examples.count >= 5)
         for name in examples { _ = try load(name) }
@@ -49,7 +49,7 @@ import Testing
     @Test(arguments: [("docker.json", nil), ("docker-secure.json", "/security")])
     func `containers reach each other by the names of their services`(_ name: String, security: String?) throws {
         let cluster = try load(name)
-        #expect(cluster.securityFolder == security)
+        #expect(cluster.securityDirectory == security)
         #expect(cluster.controller?.advertise.description == "controller:8000")
         #expect(cluster.nodes.map(\.advertise.description) == (1...4).map { "worker\($0):800\($0)" })
         #expect(cluster.nodes.map(\.peerAdvertise.description) == (1...4).map { "worker\($0):900\($0)" })

@@ -3,8 +3,8 @@ import Testing
 @testable import KVConfiguration
 
 @Suite struct JSONReaderTests {
-    private func refusal(_ text: String) -> JSONFault? {
-        do throws(JSONFault) {
+    private func refusal(_ text: String) -> JSONParseError? {
+        do throws(JSONParseError) {
             _ = try JSONReader.read(text)
             return nil
         } catch {
@@ -70,7 +70,7 @@ import Testing
         ("\u{7F}", 1, #"expected a value, found "\u007f""#),
     ])
     func `a malformed token has its own message and column`(text: String, column: Int, message: String) {
-        #expect(refusal(text) == JSONFault(origin: .text(line: 1, column: column), message: message))
+        #expect(refusal(text) == JSONParseError(origin: .text(line: 1, column: column), message: message))
     }
 
     @Test func `repeated names are kept with their positions, in objects of any size`() throws {

@@ -7,12 +7,12 @@ import Testing
 
 /// Configuration files that shipped with releases must stay valid, because users do not edit theirs for an upgrade.
 @Suite struct ReleasedConfigurationTests {
-    private static let folder = Repository.releases
+    private static let directory = Repository.releases
 
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest) func `every released example is valid`(level: Int)
         throws
     {
-        let configurations = Self.folder.appending(path: "level-\(level)/configs")
+        let configurations = Self.directory.appending(path: "level-\(level)/configs")
         let names = try FileManager.default.contentsOfDirectory(atPath: configurations.path).sorted()
         #expect(names.count >= 7)
         for name in names {

@@ -10,9 +10,9 @@ import HTTPTypes
     private static func withGuardedCluster(
         _ body: (Cluster, FakeNode, [String: (String, String)]) async throws -> Void
     ) async throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-controller-access-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-controller-access-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
         var file = TokenFile()
         var fields: [String: (String, String)] = [:]
         for rights in Grant.Rights.allCases {
@@ -20,8 +20,8 @@ import HTTPTypes
             fields[rights.rawValue] = ("Authorization", "Bearer \(token.text)")
             file.set(.init(token, name: rights.rawValue, rights: rights, prefix: nil))
         }
-        try file.write(to: folder.tokens)
-        let security = ServerSecurity(access: try AccessControl(path: folder.tokens))
+        try file.write(to: directory.tokens)
+        let security = ServerSecurity(access: try AccessControl(path: directory.tokens))
         let node = FakeNode("worker1") { _ in Response(status: .ok) }
         try await withCluster(nodes: [node], security: security) { cluster in try await body(cluster, node, fields) }
     }

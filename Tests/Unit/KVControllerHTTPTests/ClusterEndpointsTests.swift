@@ -19,9 +19,9 @@ import Testing
                 #"{"replicas":3,"write_quorum":1,"read_quorum":2}"#,
                 #"{"replicas":3,"write_quorum":-9223372036854775808}"#,
             ] {
-                let answer = try await cluster.request(.put, "/policy", json, body: bad)
-                #expect(answer.status == 400)
-                #expect(answer.body.contains(#""code":"bad_policy""#), "\(bad)")
+                let response = try await cluster.request(.put, "/policy", json, body: bad)
+                #expect(response.status == 400)
+                #expect(response.body.contains(#""code":"bad_policy""#), "\(bad)")
             }
             #expect(try await cluster.request(.delete, "/policy").status == 405)
             #expect(cluster.controller.script.withLock { $0.asked } == asked, "nothing of it arrived")

@@ -9,12 +9,12 @@ import Testing
 @Suite struct ControllerEndpointTests {
     @Test func `health answers as ever, with more`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.get, "/health")
-            #expect(answer.status == 200)
+            let response = try await cluster.request(.get, "/health")
+            #expect(response.status == 200)
             #expect(
-                answer.body.contains(#""status":"controller up","storable":true,"verdict":"ok","workers_count":3}"#))
-            #expect(answer.body.hasSuffix("\n"))
-            #expect(answer.headers["content-security-policy"] == "default-src 'self'")
+                response.body.contains(#""status":"controller up","storable":true,"verdict":"ok","workers_count":3}"#))
+            #expect(response.body.hasSuffix("\n"))
+            #expect(response.headers["content-security-policy"] == "default-src 'self'")
         }
     }
 
@@ -70,9 +70,9 @@ import Testing
 
     @Test func `an alarm about lost nodes can be acknowledged`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.post, "/alarm/acknowledge")
-            #expect(answer.status == 200)
-            #expect(answer.body == #"{"acknowledged":["worker1","worker2"]}"# + "\n")
+            let response = try await cluster.request(.post, "/alarm/acknowledge")
+            #expect(response.status == 200)
+            #expect(response.body == #"{"acknowledged":["worker1","worker2"]}"# + "\n")
             #expect(cluster.controller.script.withLock { $0.asked } == ["acknowledge"])
             cluster.controller.script.withLock { $0.error = ControllerError(.conflict, "no alarm") }
             let none = try await cluster.request(.post, "/alarm/acknowledge")
@@ -106,9 +106,9 @@ import Testing
                 peerAddress: "a:2", zone: "", mapEpoch: 0, backend: "memory", health: .init(ok: true), keys: 0,
                 bytesOnDisk: 0, leading: [], version: "0.1.0")
             let body = String(decoding: try JSONEncoder().encode(heartbeat), as: UTF8.self)
-            let answer = try await cluster.request(.post, "/internal/heartbeat", body: body)
-            #expect(answer.status == 200)
-            let reply = try JSONDecoder().decode(HeartbeatReply.self, from: Data(answer.body.utf8))
+            let response = try await cluster.request(.post, "/internal/heartbeat", body: body)
+            #expect(response.status == 200)
+            let reply = try JSONDecoder().decode(HeartbeatReply.self, from: Data(response.body.utf8))
             #expect(reply == HeartbeatReply(verdict: .welcome, cluster: 9, node: NodeID(1)))
             #expect(try await cluster.request(.post, "/internal/heartbeat", body: "{}").status == 400)
             let large = String(repeating: " ", count: (16 << 20) + 1)
@@ -121,8 +121,8 @@ import Testing
     @Test func `events come as JSON`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             for id in 1...3 { cluster.controller.record(UInt64(id)) }
-            let answer = try await cluster.request(.get, "/events?after=1&limit=1")
-            #expect(answer.body.hasPrefix(#"{"events":[{"id":2,"kind":"node_up""#))
+            let response = try await cluster.request(.get, "/events?after=1&limit=1")
+            #expect(response.body.hasPrefix(#"{"events":[{"id":2,"kind":"node_up""#))
             #expect(try await cluster.request(.get, "/events?limit=1001").status == 400)
             #expect(try await cluster.request(.patch, "/events").headers["allow"] == "GET, HEAD")
         }
@@ -186,8 +186,8 @@ import Testing
 
     @Test func `history and plans are asked of the controller`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.get, "/history")
-            #expect(answer.body == #"{"from":1,"series":{"writes":[null,1.5]},"step_ms":5000}"# + "\n")
+            let response = try await cluster.request(.get, "/history")
+            #expect(response.body == #"{"from":1,"series":{"writes":[null,1.5]},"step_ms":5000}"# + "\n")
             #expect(try await cluster.request(.get, "/history?range=7d&node=worker1").status == 200)
             #expect(try await cluster.request(.get, "/history?range=8d").status == 400)
             #expect(try await cluster.request(.post, "/nodes/worker1/drain?plan=true").status == 200)
@@ -204,11 +204,11 @@ import Testing
     func `browsers get the page packed`(_ accepted: String, _ isPacked: Bool) async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let plain = try await cluster.request(.get, "/main.js")
-            let answer = try await cluster.request(.get, "/main.js", [("Accept-Encoding", accepted)])
-            #expect(answer.headers["content-encoding"] == (isPacked ? "gzip" : nil))
-            #expect(answer.headers["vary"] == "Accept-Encoding")
-            #expect((answer.body == plain.body) != isPacked)
-            if isPacked { #expect(answer.body.utf8.count < plain.body.utf8.count) }
+            let response = try await cluster.request(.get, "/main.js", [("Accept-Encoding", accepted)])
+            #expect(response.headers["content-encoding"] == (isPacked ? "gzip" : nil))
+            #expect(response.headers["vary"] == "Accept-Encoding")
+            #expect((response.body == plain.body) != isPacked)
+            if isPacked { #expect(response.body.utf8.count < plain.body.utf8.count) }
         }
     }
 

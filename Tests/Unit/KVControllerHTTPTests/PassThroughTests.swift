@@ -25,8 +25,8 @@ import Testing
     func `targets arrive as they were sent`(target: String, arrived: String) async throws {
         let node = PassThroughTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.get, target)
-            #expect(answer.status == 200)
+            let response = try await cluster.request(.get, target)
+            #expect(response.status == 200)
             #expect(node.seen.withLock { $0.map(\.target) } == [arrived])
         }
     }
@@ -35,11 +35,11 @@ import Testing
         let node = PassThroughTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let headers = [("Content-Type", "application/json"), ("If-Match", "\"1.1.1\""), ("X-Request-Id", "mine")]
-            let answer = try await cluster.request(.put, "/kv/a", headers, body: "{\"value\":\"v\"}")
-            #expect(answer.body == "PUT /kv/a {\"value\":\"v\"}")
-            #expect(answer.headers["etag"] == "\"1.2.3\"")
-            #expect(answer.headers["kv-served-by"] == "worker1")
-            #expect(answer.headers["x-request-id"] == "mine")
+            let response = try await cluster.request(.put, "/kv/a", headers, body: "{\"value\":\"v\"}")
+            #expect(response.body == "PUT /kv/a {\"value\":\"v\"}")
+            #expect(response.headers["etag"] == "\"1.2.3\"")
+            #expect(response.headers["kv-served-by"] == "worker1")
+            #expect(response.headers["x-request-id"] == "mine")
             let seen = node.seen.withLock { $0[0] }
             #expect(seen.headers[.ifMatch] == "\"1.1.1\"")
             #expect(seen.headers[.requestID] == "mine")
@@ -86,11 +86,11 @@ import Testing
     @Test func `a node's problem stays what it is`() async throws {
         let node = FakeNode("worker1") { _ in throw Problem.serviceUnavailable("electing", "soon") }
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.put, "/kv/a", [("X-Request-Id", "r1")], body: "v")
-            #expect(answer.status == 503)
-            #expect(answer.headers["retry-after"] == "1")
-            #expect(answer.headers["content-type"] == "application/problem+json")
-            #expect(answer.body.contains(#""request_id":"r1""#))
+            let response = try await cluster.request(.put, "/kv/a", [("X-Request-Id", "r1")], body: "v")
+            #expect(response.status == 503)
+            #expect(response.headers["retry-after"] == "1")
+            #expect(response.headers["content-type"] == "application/problem+json")
+            #expect(response.body.contains(#""request_id":"r1""#))
         }
     }
 

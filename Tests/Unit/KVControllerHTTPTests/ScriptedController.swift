@@ -104,7 +104,7 @@ final class ScriptedController: ControllerService {
     }
 
     func reachableNodes() async -> [NodeEndpoint] { script.withLock { $0.endpoints } }
-    func obstacle(toSparing name: String) async -> String? { script.withLock { $0.obstacle } }
+    func obstacle(toWiping name: String) async -> String? { script.withLock { $0.obstacle } }
 
     func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument {
         try ask("history \(range.rawValue) \(name ?? "of all")")

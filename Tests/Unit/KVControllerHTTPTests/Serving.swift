@@ -56,10 +56,10 @@ struct Cluster: Sendable {
         request.method = .RAW(value: method.rawValue)
         for (name, value) in headers { request.headers.add(name: name, value: value) }
         if let body { request.body = .bytes(ByteBuffer(string: body)) }
-        let answer = try await client.execute(request, timeout: .seconds(20))
+        let response = try await client.execute(request, timeout: .seconds(20))
         var fields: [String: String] = [:]
-        for (name, value) in answer.headers { fields[name.lowercased()] = value }
-        return (Int(answer.status.code), fields, String(buffer: try await answer.body.collect(upTo: 64 << 20)))
+        for (name, value) in response.headers { fields[name.lowercased()] = value }
+        return (Int(response.status.code), fields, String(buffer: try await response.body.collect(upTo: 64 << 20)))
     }
 
     /// The first messages of a stream, until `isEnough` or the end.
@@ -68,13 +68,13 @@ struct Cluster: Sendable {
     ) async throws -> (type: String?, text: String) {
         var request = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(target)")
         for (name, value) in headers { request.headers.add(name: name, value: value) }
-        let answer = try await client.execute(request, timeout: .seconds(30))
+        let response = try await client.execute(request, timeout: .seconds(30))
         var text = ""
-        for try await part in answer.body {
+        for try await part in response.body {
             text += String(buffer: part)
             if isEnough(text) { break }
         }
-        return (answer.headers.first(name: "content-type"), text)
+        return (response.headers.first(name: "content-type"), text)
     }
 }
 

@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    private static func answering(_ name: String) -> FakeNode {
+    private static func responding(_ name: String) -> FakeNode {
         FakeNode(name) { _ in Response(status: .ok, headers: [.kvServedBy: name]) }
     }
 
@@ -36,11 +36,11 @@ import Testing
     func `a read that hangs is asked of another node`(
         target: String, method: HTTPMethodName, body: String?
     ) async throws {
-        let (hanging, answering) = (SlowNodeTests.hanging("worker1"), SlowNodeTests.answering("worker2"))
-        try await withCluster(nodes: [hanging, answering]) { (cluster: Cluster) async throws in
+        let (hanging, responding) = (SlowNodeTests.hanging("worker1"), SlowNodeTests.responding("worker2"))
+        try await withCluster(nodes: [hanging, responding]) { (cluster: Cluster) async throws in
             for _ in 0..<4 {
-                let answer = try await cluster.request(method, target, body: body)
-                #expect(answer.status == 200 && answer.headers["kv-served-by"] == "worker2")
+                let response = try await cluster.request(method, target, body: body)
+                #expect(response.status == 200 && response.headers["kv-served-by"] == "worker2")
             }
             // Writes avoid the node from then on.
             for _ in 0..<4 { #expect(try await cluster.request(.put, "/kv/a", body: "v").status == 200) }
@@ -49,25 +49,25 @@ import Testing
     }
 
     @Test func `a write that hangs is sent once, and its outcome is unknown`() async throws {
-        let (hanging, answering) = (SlowNodeTests.hanging("worker1"), SlowNodeTests.answering("worker2"))
-        try await withCluster(nodes: [hanging, answering]) { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.put, "/kv/a?timeout=1", body: "v")
-            #expect(answer.status == 504 && answer.body.contains(#""outcome":"unknown""#), "\(answer)")
+        let (hanging, responding) = (SlowNodeTests.hanging("worker1"), SlowNodeTests.responding("worker2"))
+        try await withCluster(nodes: [hanging, responding]) { (cluster: Cluster) async throws in
+            let response = try await cluster.request(.put, "/kv/a?timeout=1", body: "v")
+            #expect(response.status == 504 && response.body.contains(#""outcome":"unknown""#), "\(response)")
             #expect(hanging.seen.withLock { $0.count } == 1)
-            #expect(answering.seen.withLock { $0.isEmpty })
+            #expect(responding.seen.withLock { $0.isEmpty })
         }
     }
 
     @Test func `a read that nobody answers has no unknown outcome`() async throws {
         try await withCluster(nodes: [SlowNodeTests.hanging("worker1")]) { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.get, "/kv/a?timeout=1")
-            #expect(answer.status == 503 && answer.body.contains(#""code":"timeout""#), "\(answer)")
-            #expect(!answer.body.contains("unknown"))
+            let response = try await cluster.request(.get, "/kv/a?timeout=1")
+            #expect(response.status == 503 && response.body.contains(#""code":"timeout""#), "\(response)")
+            #expect(!response.body.contains("unknown"))
         }
     }
 
     @Test func `a node at its limit is not the end`() async throws {
-        let nodes = [SlowNodeTests.full("worker1"), SlowNodeTests.answering("worker2")]
+        let nodes = [SlowNodeTests.full("worker1"), SlowNodeTests.responding("worker2")]
         try await withCluster(nodes: nodes) { (cluster: Cluster) async throws in
             for _ in 0..<4 { #expect(try await cluster.request(.get, "/watch").status == 200) }
         }
@@ -76,8 +76,8 @@ import Testing
     @Test func `when all are at their limit the client hears so`() async throws {
         let nodes = [SlowNodeTests.full("worker1"), SlowNodeTests.full("worker2")]
         try await withCluster(nodes: nodes) { (cluster: Cluster) async throws in
-            let answer = try await cluster.request(.get, "/watch")
-            #expect(answer.status == 503 && answer.body.contains("too_many_streams"), "\(answer)")
+            let response = try await cluster.request(.get, "/watch")
+            #expect(response.status == 503 && response.body.contains("too_many_streams"), "\(response)")
         }
     }
 

@@ -24,9 +24,9 @@ import Testing
             let port = try #require(await ports.first { _ in true })
             var request = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(target)")
             request.headers.add(name: "Accept", value: "text/event-stream")
-            let answer = try await client.execute(request, timeout: .seconds(30))
+            let response = try await client.execute(request, timeout: .seconds(30))
             var parts = 0
-            for try await _ in answer.body {
+            for try await _ in response.body {
                 parts += 1
                 if parts == 1 { await services.triggerGracefulShutdown() }
             }

@@ -66,7 +66,7 @@ import Testing
         heartbeat.mapEpoch = 9
         recovery.compare(heartbeat, as: .member, view, now: view.now, events: events)
         recovery.compare(cluster.heartbeat(0), as: .member, view, now: view.now, events: events)
-        #expect(recovery.need(view) == .oldFolder(node: "worker1", theirs: 9, ours: 1))
+        #expect(recovery.need(view) == .oldDirectory(node: "worker1", theirs: 9, ours: 1))
         #expect(events.eventLog.events.map(\.code) == ["recovery_needed"])
         recovery.complete()
         #expect(recovery.need(view) == nil)

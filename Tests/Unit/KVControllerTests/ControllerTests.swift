@@ -15,9 +15,9 @@ import Testing
         try await cluster.run(1000)
         let map = try await cluster.map()
         #expect(map.partitions.count == 64)
-        let answer = try await cluster.controller.map()
-        #expect(answer.partitions[0].members == ["worker1", "worker2", "worker3"])
-        #expect(answer.partitions[57].members == ["worker2", "worker3", "worker4"])
+        let response = try await cluster.controller.map()
+        #expect(response.partitions[0].members == ["worker1", "worker2", "worker3"])
+        #expect(response.partitions[57].members == ["worker2", "worker3", "worker4"])
         #expect(await cluster.kinds().contains(.clusterCreated))
     }
 

@@ -87,7 +87,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(Set(system.transfers) == Set(members).subtracting([heartbeat(0).node]))
         #expect(core.clusterMap == map)
         #expect(core.health().reasonCodes?.contains(.linkDown) == true)
-        #expect(core.obstacle(toSparing: four[0]) != nil)
+        #expect(core.obstacle(toWiping: four[0]) != nil)
 
         // The last peer gets time to reconnect. After that, its silence is its own failure.
         system.transfers = []

@@ -63,7 +63,7 @@ import Testing
         _ = try cluster.core.pollRecovery()
         try cluster.run(1000)
         let result = try cluster.core.pollRecovery()
-        #expect(result?.nodes.first { $0.name == "extra" }?.state == (isDown ? .silent : .answered))
+        #expect(result?.nodes.first { $0.name == "extra" }?.state == (isDown ? .silent : .responded))
         cluster.fake.nodes[4].isUp = true
         try cluster.run(15_000)
         #expect(cluster.core.health().nodes.up == 5 && cluster.fake.nodes[4].id == id)

@@ -85,7 +85,7 @@ import Testing
         let core = cluster.core
         core.tick(nowMilliseconds: cluster.fake.clock.now)
         _ = (core.snapshot(), try? core.history(.allCases[0], of: nil), try? core.drainPlan("worker2"))
-        _ = (try? core.policy(), core.obstacle(toSparing: "worker2"))
+        _ = (try? core.policy(), core.obstacle(toWiping: "worker2"))
         return accepted
     }
 

@@ -18,7 +18,7 @@ func started(_ count: Int, partitions: Int = 16) async throws -> FakeCluster {
 
 /// The result of a call that completes only while the cluster keeps running.
 private final class Outcome: Sendable {
-    let answer = Mutex<Result<RecoveryDocument, any Error>?>(nil)
+    let response = Mutex<Result<RecoveryDocument, any Error>?>(nil)
 }
 
 extension FakeCluster {
@@ -27,14 +27,14 @@ extension FakeCluster {
         let (controller, outcome) = (controller, Outcome())
         Task {
             do {
-                let answer = try await controller.recover(request)
-                outcome.answer.withLock { $0 = .success(answer) }
+                let response = try await controller.recover(request)
+                outcome.response.withLock { $0 = .success(response) }
             } catch {
-                outcome.answer.withLock { $0 = .failure(error) }
+                outcome.response.withLock { $0 = .failure(error) }
             }
         }
         while true {
-            if let answer = outcome.answer.withLock({ $0 }) { return try answer.get() }
+            if let response = outcome.response.withLock({ $0 }) { return try response.get() }
             try await run(500)
         }
     }

@@ -11,9 +11,9 @@ import KVDocuments
 @Suite struct GoldenStateTests {
     @Test(arguments: Recording.all)
     func `the state of every level is read and written byte for byte`(recording: Recording) throws {
-        let folder = URL(filePath: recording.path("controller"))
+        let directory = URL(filePath: recording.path("controller"))
         let released = FakeBackend()
-        for file in try FileManager.default.contentsOfDirectory(at: folder, includingPropertiesForKeys: nil) {
+        for file in try FileManager.default.contentsOfDirectory(at: directory, includingPropertiesForKeys: nil) {
             released.set(file.deletingPathExtension().lastPathComponent, Array(try Data(contentsOf: file)))
         }
         var store = ControllerStore(backend: released)

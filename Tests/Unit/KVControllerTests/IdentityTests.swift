@@ -21,7 +21,7 @@ import Testing
         #expect(cluster.nodes[1].reason.contains("stranger"))
     }
 
-    @Test func anotherClustersFolderIsRefused() async throws {
+    @Test func anotherClustersDirectoryIsRefused() async throws {
         var cluster = try await started()
         try cluster.change("worker2") { $0.cluster += 1 }
         try await cluster.run(1000)
@@ -34,7 +34,7 @@ import Testing
         #expect(await cluster.kinds("worker2").last == .alarmCleared)
     }
 
-    @Test func anEmptiedFolderIsANewMemberAndItsOldReplicasAreReplacedAtOnce() async throws {
+    @Test func anEmptiedDirectoryIsANewMemberAndItsOldReplicasAreReplacedAtOnce() async throws {
         var cluster = try await started()
         try cluster.change("worker2") { $0.empty(incarnation: 99) }
         try await cluster.run(3500)
@@ -49,7 +49,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aFolderThatWasReplacedCannotComeBack() async throws {
+    @Test func aDirectoryThatWasReplacedCannotComeBack() async throws {
         var cluster = try await started()
         let old = cluster.nodes[1]
         try cluster.change("worker2") { $0.empty(incarnation: 99) }
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func aRolledBackFolderIsANewMember(byBoot: Bool) async throws {
+    func aRolledBackDirectoryIsANewMember(byBoot: Bool) async throws {
         var cluster = try await started()
         try cluster.change("worker2") {
             $0.boot = 5; $0.durable = 900
@@ -76,7 +76,7 @@ import Testing
         #expect(cluster.nodes[1].verdicts.filter { $0 == .newIdentity }.count == 2)
     }
 
-    @Test func aFolderOnWhichDataDependsIsRefusedInstead() async throws {
+    @Test func aDirectoryOnWhichDataDependsIsRefusedInstead() async throws {
         var cluster = try await started()
         try cluster.stop("worker3")
         try await cluster.run(3500)
@@ -169,7 +169,7 @@ import Testing
         #expect(await cluster.kinds("worker2").last == .nodeUp)
     }
 
-    @Test func anAnswerThatWasLostIsGivenAgain() async throws {
+    @Test func aResponseThatWasLostIsGivenAgain() async throws {
         let cluster = try FakeCluster(four)
         let hello = cluster.heartbeat(of: cluster.nodes[0], nil)
         let first = try await cluster.controller.heartbeat(hello)

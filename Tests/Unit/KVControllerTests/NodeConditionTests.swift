@@ -90,7 +90,7 @@ extension FakeCluster {
         try await cluster.quarantine(5, on: "worker3")
         let first = try #require(await cluster.controller.partitions().partitions.first)
         #expect(first.partition == 5 && first.state == .underReplicated && first.quarantined == ["worker3"])
-        let obstacle = await cluster.controller.obstacle(toSparing: "worker1")
+        let obstacle = await cluster.controller.obstacle(toWiping: "worker1")
         #expect(obstacle == "partition 5 is being moved", "its rebuild has begun")
         await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
         try cluster.change("worker1") { $0.durable = 1 }
@@ -111,7 +111,7 @@ extension FakeCluster {
     @Test func recoveryKeepsARestoredCopyWhenAnotherIsQuarantined() async throws {
         let cluster = try await started(3)
         var witnesses = cluster.nodes.map {
-            RecoveryPlan.Witness(node: PlacementNode(id: $0.id), isPutBack: $0.id == NodeID(1), holdings: $0.holdings)
+            RecoveryPlan.Witness(node: PlacementNode(id: $0.id), isRestored: $0.id == NodeID(1), holdings: $0.holdings)
         }
         witnesses[2].holdings.partitions[5].isQuarantined = true
         let plan = RecoveryPlan(epoch: 100, maps: [try await cluster.map()], witnesses: witnesses)

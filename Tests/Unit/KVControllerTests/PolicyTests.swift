@@ -45,9 +45,9 @@ import Testing
             let told = Set(await cluster.controller.partitions().partitions.map { [$0.writeQuorum, $0.readQuorum] })
             let majority = replicas / 2 + 1
             #expect(told == [write == majority && read == majority ? [nil, nil] : [write, read]])
-            let answer = try await cluster.controller.policy()
-            #expect(answer.says(policy))
-            #expect(answer.source == .command)
+            let response = try await cluster.controller.policy()
+            #expect(response.says(policy))
+            #expect(response.source == .command)
         }
         #expect(await cluster.events(.policyChanged).count == 4)
         cluster.checkHistory()

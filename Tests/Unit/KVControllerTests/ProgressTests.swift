@@ -12,14 +12,14 @@ import Testing
         try cluster.stop("worker1")
         try await cluster.run { await $0.kinds().contains(.rereplicationStarted) }
         try await cluster.run(5000)
-        let answer = await cluster.controller.partitions()
-        let moving = try #require(answer.partitions.first { $0.previous != nil })
+        let response = await cluster.controller.partitions()
+        let moving = try #require(response.partitions.first { $0.previous != nil })
         let progress = try #require(moving.progress)
         #expect(200...300 ~= progress.keys)
         #expect(progress.keys + progress.keysLeft == 1000)
         #expect(progress.bytes == progress.keys * 100)
         #expect(14_000...16_000 ~= (try #require(progress.msLeft)))
-        let work = try #require(answer.work.first)
+        let work = try #require(response.work.first)
         #expect((work.kind, work.node, work.partitions, work.partitionsLeft) == ("repair", "worker1", 7, 7))
         #expect(work.keys > 1000 && work.bytes == work.keys * 100)
         #expect(work.msLeft != nil)
@@ -62,7 +62,7 @@ import Testing
         #expect(try #require(drained.durationMs) > 1000)
     }
 
-    @Test func absurdFiguresStopNothing() async throws {
+    @Test func absurdMetricsStopNothing() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 4000
         cluster.absurdProgress = true

@@ -5,7 +5,7 @@ import Testing
 
 /// A controller whose directory does not match the running nodes changes nothing, and reports the situation.
 @Suite struct RecoveryNeedTests {
-    @Test func anEmptyFolderBesideNodesWaitsForAPerson() async throws {
+    @Test func anEmptyDirectoryBesideNodesWaitsForAPerson() async throws {
         var cluster = try await started()
         let before = cluster.nodes
         try await cluster.restartController(from: FakeBackend())
@@ -34,7 +34,7 @@ import Testing
         #expect(await cluster.kinds().contains(.alarmCleared))
     }
 
-    @Test func theFolderOfAnotherClusterIsNoReasonToRefuseNodes() async throws {
+    @Test func theDirectoryOfAnotherClusterIsNoReasonToRejectNodes() async throws {
         var cluster = try await started()
         let other = try await started()
         await other.controller.flush()
@@ -44,7 +44,7 @@ import Testing
         #expect(cluster.nodes.allSatisfy { $0.verdicts.last == .welcome })
     }
 
-    @Test func anOldCopyRefusesNobodyThatItDoesNotKnow() async throws {
+    @Test func anOldCopyRejectsNobodyThatItDoesNotKnow() async throws {
         var cluster = try await started()
         await cluster.controller.flush()
         let copy = cluster.backend.copy()
@@ -89,7 +89,7 @@ import Testing
 
     /// Every response identifies its controller and the epoch of its map, which nodes use to decide whether to trust
     /// it.
-    @Test func answersNameTheirController() async throws {
+    @Test func responsesNameTheirController() async throws {
         var cluster = try await started()
         let first = try #require(try await cluster.beat(0))
         #expect(first.mapEpoch == (try await cluster.map().epoch))

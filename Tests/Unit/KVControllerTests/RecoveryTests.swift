@@ -12,7 +12,7 @@ import Testing
         return cluster
     }
 
-    @Test func aLostFolderIsLearnedFromTheNodes() async throws {
+    @Test func aLostDirectoryIsLearnedFromTheNodes() async throws {
         var cluster = try await modern()
         let (before, number) = (try await cluster.map(), await cluster.controller.cluster)
         try await cluster.restartController(from: FakeBackend())
@@ -42,13 +42,13 @@ import Testing
         #expect(cluster.nodes[3].id.rawValue > 100_000)
     }
 
-    @Test(arguments: [false, true]) func whatKvPolicySaidStillCounts(isFolderLost: Bool) async throws {
+    @Test(arguments: [false, true]) func whatKvPolicySaidStillCounts(isDirectoryLost: Bool) async throws {
         var cluster = try await modern()
         try await cluster.controller.finishUpgrade()
         let policy = try ReplicationPolicy(replicas: 2, write: 2, read: 1)
         try await cluster.controller.setPolicy(policy)
         try await cluster.run(until: isHealed)
-        if isFolderLost {
+        if isDirectoryLost {
             try await cluster.restartController(from: FakeBackend())
         } else {
             for index in cluster.nodes.indices {
@@ -59,8 +59,8 @@ import Testing
         #expect(try await cluster.recover().done)
         cluster.published = []
         try await cluster.run { await $0.controller.health().verdict == .ok }
-        let answer = try await cluster.controller.policy()
-        #expect(answer.says(policy) && answer.source == .command)
+        let response = try await cluster.controller.policy()
+        #expect(response.says(policy) && response.source == .command)
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 2 })
     }
 
@@ -69,8 +69,8 @@ import Testing
         try cluster.stop("worker2")
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
-        let answer = try await cluster.recover()
-        #expect(answer.nodes.last?.state == .silent && answer.incomplete.isEmpty)
+        let response = try await cluster.recover()
+        #expect(response.nodes.last?.state == .silent && response.incomplete.isEmpty)
         try cluster.start("worker2")
         try await cluster.run { await $0.controller.health().verdict == .ok }
         #expect(cluster.nodes[1].id == NodeID(2))
@@ -84,10 +84,10 @@ import Testing
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
         #expect(error?.code == .conflict && error?.message.contains("stop worker2, worker3, and repeat") == true)
         #expect(await cluster.controller.clusterMap == nil)
-        let answer = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
-        #expect(answer.done && !answer.incomplete.isEmpty && answer.mustBeOff == ["worker2", "worker3"])
+        let response = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
+        #expect(response.done && !response.incomplete.isEmpty && response.mustBeOff == ["worker2", "worker3"])
         let map = try await cluster.map()
-        for partition in answer.incomplete {
+        for partition in response.incomplete {
             #expect(Set(map.partitions[partition].members) == [NodeID(1), NodeID(4)])
             #expect(map.partitions[partition].joined.allSatisfy { $0.epoch == 0 }, "nobody drops anything")
         }
@@ -111,8 +111,8 @@ import Testing
             #expect(error?.message.hasSuffix("with --stopped worker2") == true)
         }
         request.stopped = ["worker2"]
-        let answer = try await cluster.recover(request)
-        #expect(answer.done && answer.incomplete.isEmpty && answer.withoutQuorum?.count == 12)
+        let response = try await cluster.recover(request)
+        #expect(response.done && response.incomplete.isEmpty && response.withoutQuorum?.count == 12)
         try cluster.start("worker2")
         try await cluster.run(2000)
         #expect(cluster.nodes[1].id.rawValue > 100_000)
@@ -162,8 +162,8 @@ import Testing
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 4000 }
         try await cluster.restartController()
         try await cluster.run(5000)
-        let answer = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
-        #expect(answer.nodes.allSatisfy { $0.state == .putBack } && answer.incomplete.count == 16)
+        let response = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
+        #expect(response.nodes.allSatisfy { $0.state == .putBack } && response.incomplete.count == 16)
         try await cluster.run { await $0.controller.health().verdict == .ok }
         #expect(cluster.nodes.map(\.id) == before.map(\.id))
         #expect(zip(before, cluster.nodes).allSatisfy { $0.incarnation != $1.incarnation })

@@ -73,7 +73,7 @@ import Testing
         #expect(cluster.nodes[1].id == NodeID(5))
     }
 
-    @Test func anOldCopyOfTheFolderDoesNotSpeakForTheCluster() async throws {
+    @Test func anOldCopyOfTheDirectoryDoesNotSpeakForTheCluster() async throws {
         var cluster = try await started()
         await cluster.controller.flush()
         let copy = cluster.backend.copy()
@@ -112,7 +112,7 @@ import Testing
         #expect(try await cluster.map() == map)
     }
 
-    @Test func damagedStateIsReported() async throws {
+    @Test func corruptStateIsReported() async throws {
         let cluster = try await started()
         await cluster.controller.flush()
         for name in ["controller_state", "map_0_0", "events_0"] {

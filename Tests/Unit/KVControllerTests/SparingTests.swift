@@ -29,11 +29,11 @@ import Testing
         var cluster = try await started(3)
         try cluster.change("worker1") { $0.isHealthy = false }
         try await cluster.run(2000)
-        #expect(await cluster.controller.obstacle(toSparing: "worker1") == nil)
+        #expect(await cluster.controller.obstacle(toWiping: "worker1") == nil)
         #expect(
-            await cluster.controller.obstacle(toSparing: "worker2") == "worker1, which holds partition 0, is not up")
+            await cluster.controller.obstacle(toWiping: "worker2") == "worker1, which holds partition 0, is not up")
         try cluster.change("worker1") { $0.cluster += 1 }
         try await cluster.run(500)
-        #expect(await cluster.controller.obstacle(toSparing: "worker1")?.hasSuffix("rejects it") == true)
+        #expect(await cluster.controller.obstacle(toWiping: "worker1")?.hasSuffix("rejects it") == true)
     }
 }

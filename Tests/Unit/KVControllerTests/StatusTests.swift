@@ -70,7 +70,7 @@ import Testing
         try await cluster.restartController()
         try await cluster.run(1_000)
         #expect(await cluster.controller.health().verdict == .degraded)
-        #expect(await cluster.controller.obstacle(toSparing: "worker1") == "the controller has just started")
+        #expect(await cluster.controller.obstacle(toWiping: "worker1") == "the controller has just started")
     }
 
     @Test func `only the first request for a hand-over is new`() throws {

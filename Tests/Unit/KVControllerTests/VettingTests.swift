@@ -91,7 +91,7 @@ import Testing
         try cluster.loseController()
         try cluster.run(1_000)
         let plan = try cluster.recover(RecoveryRequest(isRehearsal: true))
-        #expect(plan.nodes.map(\.state) == [.answered, .answered, .answered, .unverified])
+        #expect(plan.nodes.map(\.state) == [.responded, .responded, .responded, .unverified])
         var request = RecoveryRequest()
         request.excluded = [name]
         #expect(try cluster.recover(request).done)

@@ -11,7 +11,7 @@ import Testing
         func estimate(_ second: Membership) -> Int? {
             let map = ClusterMap(
                 cluster: 7, name: "test", epoch: 1, policy: .standard, nodes: [], partitions: [done, second])
-            return WorkProgress(speed: MoveSpeed(), waiting: 0).answer(work, map, now: 10_000).msLeft
+            return WorkProgress(speed: MoveSpeed(), waiting: 0).document(work, map, now: 10_000).msLeft
         }
         #expect(estimate(try #require(left.moving(to: done.members))) == 10_000)
         #expect(estimate(left) == nil)

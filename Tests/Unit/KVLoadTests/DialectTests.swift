@@ -21,22 +21,22 @@ import Testing
     }
 
     /// Parses the response in all possible pieces. An incomplete response must return nothing and consume nothing.
-    private func answer(
-        _ dialect: some LoadDialect, _ text: String, _ question: LoadQuestion
-    ) throws -> LoadAnswer {
+    private func parseResponse(
+        _ dialect: some LoadDialect, _ text: String, _ question: LoadRequestContext
+    ) throws -> LoadResponse {
         for length in 0..<text.utf8.count {
             var part = ByteBuffer(bytes: text.utf8.prefix(length))
-            #expect(try dialect.answer(from: &part, to: question) == nil, "after \(length) bytes")
+            #expect(try dialect.parseResponse(from: &part, to: question) == nil, "after \(length) bytes")
             #expect(part.readableBytes == length)
         }
         var buffer = ByteBuffer(string: text + "next")
-        let answer = try #require(try dialect.answer(from: &buffer, to: question))
+        let response = try #require(try dialect.parseResponse(from: &buffer, to: question))
         #expect(String(buffer: buffer) == "next")
-        return answer
+        return response
     }
 
-    private func isWrong(_ answer: LoadAnswer) -> Bool {
-        if case .wrong = answer.outcome { true } else { false }
+    private func isWrong(_ response: LoadResponse) -> Bool {
+        if case .wrong = response.outcome { true } else { false }
     }
 
     private func http(_ status: String, _ body: String, _ fields: String = "") -> String {
@@ -58,40 +58,41 @@ import Testing
 
     @Test func `answers of this store`() throws {
         let dialect = KVDialect(plan, endpoint: endpoint)
-        let read = LoadQuestion(operation: .read, isChecked: true)
-        #expect(try answer(dialect, http("200 OK", #"{"key":"k","value":"12345"}"#), read).outcome == .done)
-        #expect(try answer(dialect, http("404 Not Found", "{}"), read).outcome == .missing)
-        #expect(try answer(dialect, http("503 X", "{}"), read).outcome == .failed("status 503"))
-        guard case .wrong = try answer(dialect, http("200 OK", "{}"), read).outcome else {
+        let read = LoadRequestContext(operation: .read, isChecked: true)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"key":"k","value":"12345"}"#), read).outcome == .done)
+        #expect(try parseResponse(dialect, http("404 Not Found", "{}"), read).outcome == .missing)
+        #expect(try parseResponse(dialect, http("503 X", "{}"), read).outcome == .failed("status 503"))
+        guard case .wrong = try parseResponse(dialect, http("200 OK", "{}"), read).outcome else {
             Issue.record("a record without a value was taken for one")
             return
         }
         guard
-            case .wrong = try answer(
-                dialect, http("200 OK", #"{"key":"k"}"#), LoadQuestion(operation: .update, isChecked: true)
+            case .wrong = try parseResponse(
+                dialect, http("200 OK", #"{"key":"k"}"#), LoadRequestContext(operation: .update, isChecked: true)
             ).outcome
         else {
             Issue.record("a write without acknowledgements was taken for one")
             return
         }
         for body in [#"{"key":"a long key","value":"1234"}"#, #"{"key":"a long key","value":"123456"}"#] {
-            #expect(try isWrong(answer(dialect, http("200 OK", body), read)), "\(body)")
+            #expect(try isWrong(parseResponse(dialect, http("200 OK", body), read)), "\(body)")
         }
         for operation in [LoadOperation.update, .insert, .scan] {
-            let question = LoadQuestion(operation: operation)
-            #expect(try answer(dialect, http("404 Not Found", "{}"), question).outcome == .failed("status 404"))
+            let question = LoadRequestContext(operation: operation)
+            #expect(try parseResponse(dialect, http("404 Not Found", "{}"), question).outcome == .failed("status 404"))
         }
-        let scan = LoadQuestion(operation: .scan, isChecked: true)
+        let scan = LoadRequestContext(operation: .scan, isChecked: true)
         let rest = #""prefixes":[],"next_cursor":null,"incomplete""#
-        #expect(try answer(dialect, http("200 OK", #"{"keys":[{"key":"k"}],\#(rest):[]}"#), scan).outcome == .done)
+        #expect(
+            try parseResponse(dialect, http("200 OK", #"{"keys":[{"key":"k"}],\#(rest):[]}"#), scan).outcome == .done)
         for body in [#"{"keys":[],\#(rest):[]}"#, #"{"keys":[{"key":"k"}],\#(rest):[3]}"#, "{}"] {
-            #expect(try isWrong(answer(dialect, http("200 OK", body), scan)), "\(body)")
+            #expect(try isWrong(parseResponse(dialect, http("200 OK", body), scan)), "\(body)")
         }
-        let modify = LoadQuestion(operation: .modify)
-        let found = try answer(dialect, http("200 OK", #"{"value":"12345"}"#, "ETag: \"3-9\"\r\n"), modify)
-        #expect(found == LoadAnswer(outcome: .done, version: Array("\"3-9\"".utf8)))
-        let conditional = LoadQuestion(operation: .modify, isConditional: true)
-        #expect(try answer(dialect, http("412 X", "{}"), conditional).outcome == .conflict)
+        let modify = LoadRequestContext(operation: .modify)
+        let found = try parseResponse(dialect, http("200 OK", #"{"value":"12345"}"#, "ETag: \"3-9\"\r\n"), modify)
+        #expect(found == LoadResponse(outcome: .done, version: Array("\"3-9\"".utf8)))
+        let conditional = LoadRequestContext(operation: .modify, isConditional: true)
+        #expect(try parseResponse(dialect, http("412 X", "{}"), conditional).outcome == .conflict)
     }
 
     @Test func `requests and answers of etcd`() throws {
@@ -99,46 +100,48 @@ import Testing
         let name = "YmVuY2gvMDAwMDAwMDAwMDQy"
         #expect(request(dialect, .read).hasSuffix("\r\nContent-Length: 34\r\n\r\n{\"key\":\"\(name)\"}"))
         #expect(request(dialect, .update).contains("\"key\":\"\(name)\",\"value\":\""))
-        let read = LoadQuestion(operation: .read, isChecked: true)
+        let read = LoadRequestContext(operation: .read, isChecked: true)
         #expect(
-            try answer(dialect, http("200 OK", #"{"header":{},"kvs":[{"value":"MTIzNDU="}]}"#), read).outcome == .done)
-        #expect(try answer(dialect, http("200 OK", #"{"header":{}}"#), read).outcome == .missing)
-        let modify = LoadQuestion(operation: .modify, isChecked: true)
+            try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"value":"MTIzNDU="}]}"#), read).outcome
+                == .done)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), read).outcome == .missing)
+        let modify = LoadRequestContext(operation: .modify, isChecked: true)
         for value in ["MTIzNA==", "MTIzNDU2Nzg=", ""] {
             let body = #"{"header":{"revision":"1"},"kvs":[{"key":"a","mod_revision":"3","value":"\#(value)"}]}"#
             for question in [read, modify] {
-                #expect(try isWrong(answer(dialect, http("200 OK", body), question)), "\(value)")
+                #expect(try isWrong(parseResponse(dialect, http("200 OK", body), question)), "\(value)")
             }
         }
-        let scan = LoadQuestion(operation: .scan, isChecked: true)
-        #expect(try answer(dialect, http("200 OK", #"{"header":{},"kvs":[{"key":"a"}]}"#), scan).outcome == .done)
-        #expect(try isWrong(answer(dialect, http("200 OK", #"{"header":{}}"#), scan)))
-        let swap = LoadQuestion(operation: .modify, isConditional: true, isChecked: true)
-        #expect(try isWrong(answer(dialect, http("200 OK", "{}"), swap)))
+        let scan = LoadRequestContext(operation: .scan, isChecked: true)
+        #expect(
+            try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"key":"a"}]}"#), scan).outcome == .done)
+        #expect(try isWrong(parseResponse(dialect, http("200 OK", #"{"header":{}}"#), scan)))
+        let swap = LoadRequestContext(operation: .modify, isConditional: true, isChecked: true)
+        #expect(try isWrong(parseResponse(dialect, http("200 OK", "{}"), swap)))
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
         let pieces = "9\r\n{\"kvs\":[{\r\n1C;x=y\r\n\"mod_revision\":\"17\",\"v\":1}]}\r\n0\r\n\r\n"
-        let found = try answer(dialect, chunked + pieces, LoadQuestion(operation: .modify))
-        #expect(found == LoadAnswer(outcome: .done, version: Array("17".utf8)))
-        let conditional = LoadQuestion(operation: .modify, isConditional: true)
-        #expect(try answer(dialect, http("200 OK", #"{"succeeded":true}"#), conditional).outcome == .done)
-        #expect(try answer(dialect, http("200 OK", #"{"header":{}}"#), conditional).outcome == .conflict)
+        let found = try parseResponse(dialect, chunked + pieces, LoadRequestContext(operation: .modify))
+        #expect(found == LoadResponse(outcome: .done, version: Array("17".utf8)))
+        let conditional = LoadRequestContext(operation: .modify, isConditional: true)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"succeeded":true}"#), conditional).outcome == .done)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), conditional).outcome == .conflict)
     }
 
     @Test func `requests and answers of Redis`() throws {
         let dialect = RedisDialect(plan)
         #expect(request(dialect, .read) == "*2\r\n$3\r\nGET\r\n$18\r\nbench/000000000042\r\n")
         #expect(request(dialect, .update).hasPrefix("*3\r\n$3\r\nSET\r\n$18\r\nbench/000000000042\r\n$5\r\n"))
-        let read = LoadQuestion(operation: .read, isChecked: true)
-        #expect(try answer(dialect, "$5\r\n12345\r\n", read).outcome == .done)
-        #expect(try answer(dialect, "$-1\r\n", read).outcome == .missing)
-        guard case .wrong = try answer(dialect, "$4\r\n1234\r\n", read).outcome else {
+        let read = LoadRequestContext(operation: .read, isChecked: true)
+        #expect(try parseResponse(dialect, "$5\r\n12345\r\n", read).outcome == .done)
+        #expect(try parseResponse(dialect, "$-1\r\n", read).outcome == .missing)
+        guard case .wrong = try parseResponse(dialect, "$4\r\n1234\r\n", read).outcome else {
             Issue.record("a short value was taken for one")
             return
         }
-        let update = LoadQuestion(operation: .update)
-        #expect(try isWrong(answer(dialect, "$-1\r\n", update)))
-        #expect(try answer(dialect, "+OK\r\n", update).outcome == .done)
-        #expect(try answer(dialect, "-MOVED 7 127.0.0.1:1\r\n", update).outcome == .failed("MOVED"))
+        let update = LoadRequestContext(operation: .update)
+        #expect(try isWrong(parseResponse(dialect, "$-1\r\n", update)))
+        #expect(try parseResponse(dialect, "+OK\r\n", update).outcome == .done)
+        #expect(try parseResponse(dialect, "-MOVED 7 127.0.0.1:1\r\n", update).outcome == .failed("MOVED"))
     }
 
     @Test(arguments: [
@@ -157,7 +160,8 @@ import Testing
     func `what is no answer is refused`(text: String) {
         var buffer = ByteBuffer(string: text)
         #expect(throws: LoadProtocolError.self) {
-            try KVDialect(plan, endpoint: endpoint).answer(from: &buffer, to: LoadQuestion(operation: .read))
+            try KVDialect(plan, endpoint: endpoint).parseResponse(
+                from: &buffer, to: LoadRequestContext(operation: .read))
         }
     }
 
@@ -165,7 +169,7 @@ import Testing
     func `what is no reply of Redis is refused`(text: String) {
         var buffer = ByteBuffer(string: text)
         #expect(throws: LoadProtocolError.self) {
-            try RedisDialect(plan).answer(from: &buffer, to: LoadQuestion(operation: .read))
+            try RedisDialect(plan).parseResponse(from: &buffer, to: LoadRequestContext(operation: .read))
         }
     }
 

@@ -67,7 +67,7 @@ import Testing
         while let number = cursor.take(where: { $0 != 5 }) { taken.append(number) }
         #expect(taken == [1, 3, 7, 9])
         let names = LoadNames(prefix: "bench/")
-        let parts = [[UInt16(0)...8_191], [8_192...16_383]].map { LoadHoldings(slots: $0, names: names) }
+        let parts = [[UInt16(0)...8_191], [8_192...16_383]].map { LoadServerRecords(slots: $0, names: names) }
         for number in 0..<100 { #expect(parts.count { $0.contains(number) } == 1) }
     }
 

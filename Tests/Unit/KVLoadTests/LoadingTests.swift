@@ -48,11 +48,11 @@ import Testing
     @Test func `a cluster is known from the first server that answers`() async throws {
         let server = ScriptedServer()
         let cluster = try await server.whileListening { endpoint in
-            try await RedisCluster.look([LoadEndpoint(host: "127.0.0.1", port: 1), endpoint])
+            try await RedisCluster.discover([LoadEndpoint(host: "127.0.0.1", port: 1), endpoint])
         }
         #expect(cluster.count == 1)
         let error = await #expect(throws: LoadError.self) {
-            try await RedisCluster.look([LoadEndpoint(host: "127.0.0.1", port: 1)])
+            try await RedisCluster.discover([LoadEndpoint(host: "127.0.0.1", port: 1)])
         }
         #expect(error?.description.contains("to 127.0.0.1:1:") == true)
     }
@@ -73,7 +73,7 @@ import Testing
 
     @Test func `a master that holds none of the records is no target`() async throws {
         let server = ScriptedServer(nodes: { port in
-            let slot = Int(LoadHoldings.slot(of: 0, LoadNames(prefix: "bench/")))
+            let slot = Int(LoadServerRecords.slot(of: 0, LoadNames(prefix: "bench/")))
             return """
                 aa 127.0.0.1:\(port)@1 myself,master - 0 0 1 connected 0-\(slot) \(slot + 2)-16383
                 bb localhost:\(port)@1 master - 0 0 1 connected \(slot + 1)

@@ -78,9 +78,9 @@ final class ScriptedServer: Sendable {
             if text.contains("SET") { server.sets.add(1, ordering: .relaxed) }
             switch server.script(number, text) {
             case .usual: write(text.contains("SET") ? "+OK\r\n" : "$5\r\n12345\r\n", context)
-            case .text(let answer): write(answer, context)
-            case .late(let answer, let time):
-                context.eventLoop.assumeIsolated().scheduleTask(in: time) { self.write(answer, context) }
+            case .text(let response): write(response, context)
+            case .late(let response, let time):
+                context.eventLoop.assumeIsolated().scheduleTask(in: time) { self.write(response, context) }
             case .close: context.close(promise: nil)
             case .vanish:
                 context.channel.parent?.close(promise: nil)

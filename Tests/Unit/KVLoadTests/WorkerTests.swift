@@ -19,7 +19,7 @@ import Testing
     }
 
     private func worker(_ plan: LoadPlan, connections: Int) async throws -> LoadWorker<KVDialect> {
-        let holdings = plan.endpoints.map { _ in LoadHoldings(slots: nil, names: LoadNames(prefix: plan.prefix)) }
+        let holdings = plan.endpoints.map { _ in LoadServerRecords(slots: nil, names: LoadNames(prefix: plan.prefix)) }
         let worker = LoadWorker(
             plan, place: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), holdings: holdings, ranks: nil
         ) { KVDialect(plan, endpoint: plan.endpoints[$0]) }

@@ -19,7 +19,7 @@ import Testing
 
     @Test func `a rejected media type is not sent`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("a", [65])))
+            node.respond(.value(.of("a", [65])))
             let json = try await http("GET", "/kv/a", ["Accept": "application/octet-stream;q=0, */*"])
             #expect(json.headers["content-type"] == "application/json")
             #expect(try await http("GET", "/kv/a", ["Accept": "Application/Octet-Stream;q=0.5"]).body == "A")

@@ -13,9 +13,9 @@ import Testing
         limits: HTTPServerLimits = HTTPServerLimits(),
         _ body: @escaping @Sendable (RawHTTP, ScriptedNode, [String: [String: String]]) async throws -> Void
     ) async throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-http-access-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-http-access-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
         var file = TokenFile()
         var headers: [String: [String: String]] = [:]
         let tokens: [(String, Grant.Rights, String?)] = [
@@ -26,8 +26,8 @@ import Testing
             headers[name] = ["Authorization": "Bearer \(token.text)"]
             file.set(.init(token, name: name, rights: rights, prefix: prefix))
         }
-        try file.write(to: folder.tokens)
-        let access = try AccessControl(path: folder.tokens)
+        try file.write(to: directory.tokens)
+        let access = try AccessControl(path: directory.tokens)
         try await withServer(limits: limits, security: ServerSecurity(access: access)) {
             (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.outcome = .written(.one, acks: 2, required: 2, value: nil) }
@@ -38,7 +38,7 @@ import Testing
     @Test func `a reader gets half of the connections`() async throws {
         try await Self.withGuardedServer(limits: HTTPServerLimits(maximumConnections: 6)) {
             (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
-            node.answer(.absent)
+            node.respond(.absent)
             let tokens = ["reader", "reader", "reader", "reader", "writer"].compactMap { headers[$0]?["Authorization"] }
             let statuses = try await http.connected { first -> [String] in
                 let connections = [first] + (1..<tokens.count).compactMap { _ in RawConnection(port: http.port) }
@@ -75,9 +75,9 @@ import Testing
             #expect(operations.count > 10)
             for (method, path) in operations {
                 let isProbe = path == "/livez" || path == "/readyz"
-                let answer = try await http(method, path)
-                #expect((answer.status != 401) == isProbe, "\(method) \(path) \(answer.status)")
-                #expect(isProbe || answer.headers["www-authenticate"]?.hasPrefix("Basic") == true)
+                let response = try await http(method, path)
+                #expect((response.status != 401) == isProbe, "\(method) \(path) \(response.status)")
+                #expect(isProbe || response.headers["www-authenticate"]?.hasPrefix("Basic") == true)
                 let isChange =
                     !["GET", "HEAD"].contains(method) && !["/batch", "/txn", "/backup/report"].contains(path)
                 let read = try await http(method, path, headers["reader", default: [:]])
@@ -108,8 +108,8 @@ import Testing
                 "/watch?prefix=j",
                 "/replicas?key=other", "/kv/jobs?consistency=local",
             ] {
-                let answer = try await http("GET", path, jobs)
-                #expect(answer.status == 403 && answer.body.contains("jobs/"), "\(path) \(answer.status)")
+                let response = try await http("GET", path, jobs)
+                #expect(response.status == 403 && response.body.contains("jobs/"), "\(path) \(response.status)")
             }
             #expect(try await http.json("PUT", "/kv/jobs/1", #"{"value":"b"}"#, jobs).status < 300)
             let count = node.operations.count

@@ -9,12 +9,12 @@ import Testing
 
 @Suite struct AnonymousConnectionTests {
     @Test func `connections without a token are closed when few are left`() throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-anonymous-\(UUID())")
-        try folder.create()
-        defer { try? FileManager.default.removeItem(atPath: folder.path) }
-        try TokenFile().write(to: folder.tokens)
-        let security = ServerSecurity(access: try AccessControl(path: folder.tokens))
-        let common = ServerCommons(
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-anonymous-\(UUID())")
+        try directory.create()
+        defer { try? FileManager.default.removeItem(atPath: directory.path) }
+        try TokenFile().write(to: directory.tokens)
+        let security = ServerSecurity(access: try AccessControl(path: directory.tokens))
+        let common = SharedServerState(
             limits: HTTPServerLimits(maximumConnections: 8), hosts: AcceptedHosts(),
             metrics: RequestMetrics(labels: ["kv"], security: .none), security: security)
         let loop = EmbeddedEventLoop()
@@ -27,7 +27,7 @@ import Testing
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
             try channel.writeInbound(ByteBuffer(string: text))
             if let grant { #expect(guardian.assign(to: grant)) }
-            common.windingDown.socketOpened()
+            common.shutdownState.socketOpened()
             return channel
         }
         let channels = [
@@ -39,7 +39,7 @@ import Testing
         ]
         loop.advanceTime(by: .seconds(3))
         #expect(channels.allSatisfy { $0.isActive })
-        common.windingDown.socketOpened()
+        common.shutdownState.socketOpened()
         loop.advanceTime(by: .seconds(2))
         #expect(channels.map(\.isActive) == [false, false, false, true, true, true])
         for channel in channels { _ = try? channel.finish(acceptAlreadyClosed: true) }

@@ -13,7 +13,7 @@ import Testing
         return limits
     }
 
-    private func put(_ bytes: Int, _ http: RawHTTP) async throws -> RawHTTP.Answer {
+    private func put(_ bytes: Int, _ http: RawHTTP) async throws -> RawHTTP.Response {
         try await http("PUT", "/kv/k", Self.raw, body: String(repeating: "v", count: bytes))
     }
 
@@ -25,11 +25,11 @@ import Testing
 
     @Test func `an exhausted budget rejects large bodies and accepts small ones`() async throws {
         try await withServer(limits: limits(0)) { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             for bytes in [30_000, 300_000] {
-                let answer = try await put(bytes, http)
-                #expect(answer.status == 503 && answer.headers["retry-after"] == "1")
-                #expect(answer.body.contains("request bodies") && answer.body.contains("not_applied"))
+                let response = try await put(bytes, http)
+                #expect(response.status == 503 && response.headers["retry-after"] == "1")
+                #expect(response.body.contains("request bodies") && response.body.contains("not_applied"))
             }
             #expect(node.operations.isEmpty)
             #expect(try await put(20_000, http).status == 200)
@@ -39,7 +39,7 @@ import Testing
 
     @Test func `a sender holds memory for the bytes that it has sent, until it disconnects`() async throws {
         try await withServer(limits: limits(1_000)) { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let slow = try #require(RawConnection(port: http.port))
             slow.send("PUT /kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nv")
             #expect(try await put(300_000, http).status == 200, "one body may exceed the budget")

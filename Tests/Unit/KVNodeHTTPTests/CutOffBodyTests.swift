@@ -25,7 +25,7 @@ import Testing
     @Test(arguments: beginnings, End.allCases)
     func `nothing is written of a body that was cut off`(beginning: String, end: End) async throws {
         try await withServer(limits: HTTPServerLimits(idleTimeout: .milliseconds(300))) { http, node in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             _ = try await http.connected { connection in
                 connection.send(beginning)
                 if end == .client { return [UInt8]() }

@@ -9,14 +9,14 @@ import Testing
 
 /// The handler in isolation, with the test driving each step.
 @Suite struct FastPathHandlerTests {
-    private final class Answerer: FastPath {
+    private final class Responder: FastPath {
         let maximumBodyLength = 64 << 10
         let asked = Mutex(0)
         let held = Mutex<[@Sendable (Document) -> Void]>([])
 
         func takes(_ head: RequestHead) -> Bool { true }
 
-        func answer(
+        func respond(
             _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
             completion: @escaping @Sendable (Document) -> Void
         ) {
@@ -34,12 +34,12 @@ import Testing
         }
     }
 
-    private let answerer = Answerer()
+    private let responder = Responder()
     private let channel = EmbeddedChannel()
     private let handler: FastPathHandler
 
     init() throws {
-        let common = ServerCommons(
+        let common = SharedServerState(
             limits: HTTPServerLimits(), hosts: AcceptedHosts(),
             metrics: RequestMetrics(labels: ["kv"], security: .none), security: .none
         )
@@ -52,7 +52,7 @@ import Testing
             throw Problem.notFound(path: $0.path)
         }
         handler = FastPathHandler(
-            [FastRoute(route: route, path: answerer, label: 0)], connection: guardian, common: common)
+            [FastRoute(route: route, path: responder, label: 0)], connection: guardian, common: common)
         try pipeline.addHandler(handler, position: .before(parser))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }
@@ -60,7 +60,7 @@ import Testing
     private func send(_ text: String) throws { try channel.writeInbound(ByteBuffer(string: text)) }
 
     /// Sends the response that the general path would send.
-    private func answerGenerally() throws {
+    private func responseGenerally() throws {
         try channel.writeOutbound(HTTPServerResponsePart.head(HTTPResponseHead(version: .http1_1, status: .ok)))
         try channel.writeOutbound(HTTPServerResponsePart.end(nil))
     }
@@ -71,33 +71,33 @@ import Testing
         try send("P")
         for _ in 0..<200 {
             try send(String(request.dropFirst()) + "P")
-            answerer.release(Document(.noContent))
+            responder.release(Document(.noContent))
             while try channel.readOutbound(as: IOData.self) != nil {}
         }
-        #expect(answerer.count == 200)
+        #expect(responder.count == 200)
         #expect(handler.capacity < 1 << 20)
     }
 
     @Test func `nothing is done after the last request that a client announced`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-        try answerGenerally()
+        try responseGenerally()
         // The parser rejects the request, and the fast path is not consulted.
         _ = try? send("PUT /kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
-        #expect(answerer.count == 0)
+        #expect(responder.count == 0)
     }
 
     @Test func `the next request is the fastPath's again after one that wasn't`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
-        #expect(answerer.count == 0, "the general path still owes an answer, and gets the next request too")
-        try answerGenerally()
-        try answerGenerally()
+        #expect(responder.count == 0, "the general path still owes an answer, and gets the next request too")
+        try responseGenerally()
+        try responseGenerally()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
-        #expect(answerer.count == 1)
-        answerer.release(Document(.noContent))
+        #expect(responder.count == 1)
+        responder.release(Document(.noContent))
         try send("POST /keys HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")
-        try answerGenerally()
+        try responseGenerally()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
-        #expect(answerer.count == 1, "who sends what only the parser delimits stays with it")
+        #expect(responder.count == 1, "who sends what only the parser delimits stays with it")
     }
 
     @Test func `requests that wait are answered in order behind answers longer than the channel takes`() throws {
@@ -105,8 +105,8 @@ import Testing
         try send(get + get + get)
         var sent: [String] = []
         for number in 1...3 {
-            #expect(answerer.count == number, "one at a time")
-            answerer.release(Document(.ok, body: [UInt8](repeating: UInt8(48 + number), count: 256 << 10)))
+            #expect(responder.count == number, "one at a time")
+            responder.release(Document(.ok, body: [UInt8](repeating: UInt8(48 + number), count: 256 << 10)))
             while let part = try channel.readOutbound(as: IOData.self) {
                 guard case .byteBuffer(let buffer) = part else { continue }
                 sent.append(String(buffer: buffer))
@@ -119,7 +119,7 @@ import Testing
     @Test func `each of the requests that wait gets its own ID`() throws {
         try send(["a", "b", "c"].map { "GET /kv/k HTTP/1.1\r\nHost: x\r\nX-Request-Id: \($0)\r\n\r\n" }.joined())
         for id in ["a", "b", "c"] {
-            answerer.release(Document(.noContent))
+            responder.release(Document(.noContent))
             guard case .byteBuffer(let buffer)? = try channel.readOutbound(as: IOData.self) else {
                 Issue.record("no response to \(id)")
                 return

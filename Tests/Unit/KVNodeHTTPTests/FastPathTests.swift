@@ -15,7 +15,7 @@ import Testing
 
     @Test func `answers come in the order of the requests, whichever way these go`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("v".utf8))))
+            node.respond(.value(.of("k", Array("v".utf8))))
             let targets = [
                 "/kv/a", "/kv/b", "/livez", "/kv/c", "/kv/d?timeout=100", "/kv/e", "/kv/f", "/version", "/livez",
                 "/kv/g",
@@ -25,22 +25,22 @@ import Testing
                 let end = index == targets.count - 1 ? "Connection: close\r\n" : ""
                 text += "GET \(target) HTTP/1.1\r\nHost: x\r\nX-Request-Id: r\(index)\r\n\(end)\r\n"
             }
-            let answer = try await http.sendRaw(Array(text.utf8))
-            #expect(ids(answer) == targets.indices.map { "r\($0)" })
+            let response = try await http.sendRaw(Array(text.utf8))
+            #expect(ids(response) == targets.indices.map { "r\($0)" })
             #expect(node.operations == ["a", "b", "c", "d", "e", "f", "g"].map { Operation.get(.of($0)) })
         }
     }
 
     @Test func `thousands of requests sent at once are all answered`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             var text = ""
             for index in 0..<3_000 {
                 text += "PUT /kv/k HTTP/1.1\r\nHost: x\r\nX-Request-Id: r\(index)\r\nContent-Length: 1\r\n\r\nv"
             }
             text += "DELETE /kv/k HTTP/1.1\r\nHost: x\r\nX-Request-Id: last\r\nConnection: close\r\n\r\n"
-            let answer = try await http.sendRaw(Array(text.utf8))
-            #expect(ids(answer) == (0..<3_000).map { "r\($0)" } + ["last"])
+            let response = try await http.sendRaw(Array(text.utf8))
+            #expect(ids(response) == (0..<3_000).map { "r\($0)" } + ["last"])
             #expect(node.operations.count == 3_001)
         }
     }
@@ -50,7 +50,7 @@ import Testing
     @Test(arguments: [1, 3, 50, 10_000])
     func `requests that come in pieces are the same requests`(piece: Int) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let inner = "PUT /kv/never HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n"
             let length = String(inner.utf8.count, radix: 16)
             let batch = #"{"operations": [{"op": "get", "key": "k"}]}"#
@@ -66,13 +66,13 @@ import Testing
                 text += "\(line) HTTP/1.1\r\nHost: x\r\nX-Request-Id: r\(index)\r\n\(fields)\r\n\(body)"
             }
             let bytes = Array(text.utf8)
-            let answer = try await http.connected { connection in
+            let response = try await http.connected { connection in
                 for start in stride(from: 0, to: bytes.count, by: piece) {
                     connection.send(Array(bytes[start..<min(start + piece, bytes.count)]))
                 }
                 return connection.receive(upTo: .max)
             }
-            #expect(ids(answer) == requests.indices.map { "r\($0)" })
+            #expect(ids(response) == requests.indices.map { "r\($0)" })
             #expect(!node.operations.contains { $0.key == .of("never") })
             #expect(node.operations.count == 6)
         }
@@ -81,18 +81,18 @@ import Testing
     @Test func `a body that does not come in time is refused`() async throws {
         let limits = HTTPServerLimits(bodyTimeout: .zero)
         try await withServer(usesFastPath: true, limits: limits) { (http: RawHTTP, node) async throws in
-            let answer = try await http.connected { connection in
+            let response = try await http.connected { connection in
                 connection.send("PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\nv")
                 return connection.receive(upTo: .max)
             }
-            #expect(RawHTTP.parse(String(decoding: answer, as: UTF8.self))?.status == 408)
+            #expect(RawHTTP.parse(String(decoding: response, as: UTF8.self))?.status == 408)
             #expect(node.operations.isEmpty)
         }
     }
 
     @Test func `a body in pieces is put together`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let value = String(repeating: "0123456789", count: 6_000)
             #expect(try await http("PUT", "/kv/a", ["Content-Type": "text/plain"], body: value).status == 200)
             #expect(node.operations == [.put(.of("a"), value: Array(value.utf8), expiresAt: 0, .none)])
@@ -106,7 +106,7 @@ import Testing
     func `heads that need more than a look get the same answer the general way`(fields: [String: String]) async throws {
         var statuses: [Int] = []
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("v".utf8))))
+            node.respond(.value(.of("k", Array("v".utf8))))
             var text = "GET /kv/k HTTP/1.1\r\nHost: x\r\n"
             for (name, value) in fields.sorted(by: { $0.key < $1.key }) { text += "\(name): \(value)\r\n" }
             if fields["Connection"] == nil { text += "Connection: close\r\n" }

@@ -13,9 +13,9 @@ import Testing
     ])
     func `a key is decoded exactly once and never normalised`(target: String, key: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of(key, Array("v".utf8))))
-            let answer = try await http("GET", target)
-            #expect(answer.status == 200)
+            node.respond(.value(.of(key, Array("v".utf8))))
+            let response = try await http("GET", target)
+            #expect(response.status == 200)
             #expect(node.operations == [.get(.of(key))])
         }
     }
@@ -23,16 +23,16 @@ import Testing
     @Test(arguments: ["/kv/", "/kv/%00", "/kv/a%00b", "/kv/%FF", "/kv/%", "/kv/%4", "/kv/%zz", "/kv/%C0%AF"])
     func `what is no key is refused`(target: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http("GET", target)
-            #expect(answer.status == 400)
-            #expect(answer.body.contains("bad_key"))
+            let response = try await http("GET", target)
+            #expect(response.status == 400)
+            #expect(response.body.contains("bad_key"))
             #expect(node.operations.isEmpty)
         }
     }
 
     @Test func `keys have at most 480 bytes`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", [])))
+            node.respond(.value(.of("k", [])))
             #expect(try await http("GET", "/kv/" + String(repeating: "k", count: 480)).status == 200)
             #expect(try await http("GET", "/kv/" + String(repeating: "k", count: 481)).status == 400)
         }
@@ -40,11 +40,11 @@ import Testing
 
     @Test func `keys with line ends never reach a header`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
-            let answer = try await http("PUT", "/kv/a%0D%0AX-Evil:%201", body: "v")
-            #expect(answer.status == 200)
-            #expect(answer.headers["x-evil"] == nil)
-            #expect(answer.body.contains(#""key":"a\r\nX-Evil: 1""#))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
+            let response = try await http("PUT", "/kv/a%0D%0AX-Evil:%201", body: "v")
+            #expect(response.status == 200)
+            #expect(response.headers["x-evil"] == nil)
+            #expect(response.body.contains(#""key":"a\r\nX-Evil: 1""#))
         }
     }
 
@@ -59,9 +59,9 @@ import Testing
     ])
     func `malformed JSON is refused with its place`(body: String, hint: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http.json("PUT", "/kv/a", body)
-            #expect(answer.status == 400)
-            #expect(answer.body.contains(hint), "\(answer.body)")
+            let response = try await http.json("PUT", "/kv/a", body)
+            #expect(response.status == 400)
+            #expect(response.body.contains(hint), "\(response.body)")
             #expect(node.operations.isEmpty)
         }
     }
@@ -80,7 +80,7 @@ import Testing
 
     @Test func `a value of exactly the limit is taken`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             #expect(try await http("PUT", "/kv/a", body: String(repeating: "v", count: 1 << 20)).status == 200)
         }
     }
@@ -94,8 +94,8 @@ import Testing
             let bytes = Array(request.utf8)
             // The server closes while bytes are still arriving. The response may be lost with them, but the close must
             // be seen.
-            let answer = RawHTTP.parse(String(decoding: try await http.sendRaw(bytes), as: UTF8.self))
-            #expect(answer == nil || answer?.status == 413)
+            let response = RawHTTP.parse(String(decoding: try await http.sendRaw(bytes), as: UTF8.self))
+            #expect(response == nil || response?.status == 413)
             #expect(node.operations.isEmpty)
         }
     }
@@ -108,12 +108,12 @@ import Testing
     ])
     func `what is no HTTP is answered with 400 and the end`(request: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http.send(Array(request.utf8))
-            #expect(answer.status == 400)
-            #expect(answer.headers["content-type"] == "application/problem+json")
-            #expect(answer.headers["connection"] == "close")
-            #expect(answer.headers["date"]?.hasSuffix("GMT") == true)
-            #expect(answer.headers["x-content-type-options"] == "nosniff")
+            let response = try await http.send(Array(request.utf8))
+            #expect(response.status == 400)
+            #expect(response.headers["content-type"] == "application/problem+json")
+            #expect(response.headers["connection"] == "close")
+            #expect(response.headers["date"]?.hasSuffix("GMT") == true)
+            #expect(response.headers["x-content-type-options"] == "nosniff")
             #expect(node.operations.isEmpty)
         }
     }
@@ -133,12 +133,12 @@ import Testing
 
     @Test func `a client that waits before it sends is told to go on`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let text =
                 "PUT /kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\nv"
-            let answer = String(decoding: try await http.sendRaw(Array(text.utf8)), as: UTF8.self)
-            #expect(answer.hasPrefix("HTTP/1.1 100"))
-            #expect(answer.contains("HTTP/1.1 200"))
+            let response = String(decoding: try await http.sendRaw(Array(text.utf8)), as: UTF8.self)
+            #expect(response.hasPrefix("HTTP/1.1 100"))
+            #expect(response.contains("HTTP/1.1 200"))
         }
     }
 
@@ -185,16 +185,16 @@ import Testing
     @Test(arguments: ["/kv/a", "/livez", "/keys"])
     func `an answer to HTTP 1.0 ends with the connection and has no chunks`(_ path: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("a", Array("v".utf8))))
-            let answer = String(
+            node.respond(.value(.of("a", Array("v".utf8))))
+            let response = String(
                 decoding: try await http.sendRaw(Array("GET \(path) HTTP/1.0\r\n\r\n".utf8)), as: UTF8.self)
-            #expect(answer.contains(" 200 ") && !answer.lowercased().contains("chunked"), "\(answer)")
+            #expect(response.contains(" 200 ") && !response.lowercased().contains("chunked"), "\(response)")
         }
     }
 
     @Test func `requests from foreign pages and forms are refused`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: 1))
+            node.respond(.written(.one, acks: 2, required: 2, value: 1))
             #expect(try await http("PUT", "/kv/a", ["Origin": "http://evil.example"], body: "v").status == 403)
             #expect(try await http("DELETE", "/kv/a", ["Origin": "null"]).status == 403)
             let form = ["Content-Type": "application/x-www-form-urlencoded"]
@@ -203,7 +203,7 @@ import Testing
             #expect(node.operations.isEmpty)
             let own = ["Origin": "http://localhost:\(http.port)"]
             #expect(try await http("PUT", "/kv/a", own, body: "v").status == 200)
-            node.answer(.value(.of("a", [])))
+            node.respond(.value(.of("a", [])))
             #expect(try await http("GET", "/kv/a", ["Origin": "http://evil.example"]).status == 200)
         }
     }
@@ -211,15 +211,15 @@ import Testing
     @Test(arguments: ["/", "/nothing", "/kv", "/keys/", "/watch/", "/kv/missing", "/debug/pprof", "*"])
     func `every answer carries the security fields`(target: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
-            let answer = try await http("GET", target)
-            #expect(answer.status == 404)
-            #expect(answer.headers["x-content-type-options"] == "nosniff")
-            #expect(answer.headers["content-security-policy"] == "default-src 'self'")
-            #expect(answer.headers["referrer-policy"] == "no-referrer")
-            #expect(answer.headers["x-frame-options"] == "DENY")
-            #expect(answer.headers["x-request-id"] != nil)
-            #expect(answer.headers["date"]?.hasSuffix("GMT") == true)
-            #expect(answer.headers["content-type"] == "application/problem+json")
+            let response = try await http("GET", target)
+            #expect(response.status == 404)
+            #expect(response.headers["x-content-type-options"] == "nosniff")
+            #expect(response.headers["content-security-policy"] == "default-src 'self'")
+            #expect(response.headers["referrer-policy"] == "no-referrer")
+            #expect(response.headers["x-frame-options"] == "DENY")
+            #expect(response.headers["x-request-id"] != nil)
+            #expect(response.headers["date"]?.hasSuffix("GMT") == true)
+            #expect(response.headers["content-type"] == "application/problem+json")
         }
     }
 
@@ -230,9 +230,9 @@ import Testing
     ])
     func `wrong methods name the right ones`(method: String, target: String, allowed: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
-            let answer = try await http(method, target)
-            #expect(answer.status == 405)
-            #expect(answer.headers["allow"] == allowed)
+            let response = try await http(method, target)
+            #expect(response.status == 405)
+            #expect(response.headers["allow"] == allowed)
         }
     }
 
@@ -250,8 +250,8 @@ import Testing
     @Test(arguments: ["has space", "line", String(repeating: "x", count: 65), "<script>"])
     func `an unfit request id is replaced`(id: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
-            let answer = try await http("GET", "/livez", ["X-Request-Id": id])
-            #expect((answer.headers["x-request-id"] == id) == (id == "line"))
+            let response = try await http("GET", "/livez", ["X-Request-Id": id])
+            #expect((response.headers["x-request-id"] == id) == (id == "line"))
         }
     }
 }

@@ -10,13 +10,13 @@ import Testing
 
     @Test func `a written value answers 200 with version, quorum and leader`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
-            let answer = try await http.json("PUT", "/kv/mykey", #"{"value":"my\nvalue"}"#)
-            #expect(answer.status == 200)
-            #expect(answer.body == #"{"key":"mykey","version":"3.2.17","acks":2,"required":2}"# + "\n")
-            #expect(answer.headers["etag"] == "\"3.2.17\"")
-            #expect(answer.headers["kv-served-by"] == "worker1")
-            #expect(answer.headers["kv-leader"] == "worker2")
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
+            let response = try await http.json("PUT", "/kv/mykey", #"{"value":"my\nvalue"}"#)
+            #expect(response.status == 200)
+            #expect(response.body == #"{"key":"mykey","version":"3.2.17","acks":2,"required":2}"# + "\n")
+            #expect(response.headers["etag"] == "\"3.2.17\"")
+            #expect(response.headers["kv-served-by"] == "worker1")
+            #expect(response.headers["kv-leader"] == "worker2")
             #expect(
                 node.operations == [.put(.of("mykey"), value: Array("my\nvalue".utf8), expiresAt: 0, .none)])
             #expect(node.script.withLock { $0.timeouts } == [5_000])
@@ -27,7 +27,7 @@ import Testing
         async throws
     {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let form = ["Content-Type": "application/x-www-form-urlencoded"]
             #expect(try await http("PUT", "/kv/a", form, body: #"{"value":"v"}"#).status == 200)
             #expect(try await http("PUT", "/kv/b", body: #"{"name":"v"}"#).status == 200)
@@ -49,15 +49,15 @@ import Testing
         _ field: String, _ value: String, _ status: Int, _ code: String
     ) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http("PUT", "/kv/a", [field: value], body: "6789")
-            #expect(answer.status == status && answer.body.contains("\"code\":\"\(code)\""), "\(answer.body)")
+            let response = try await http("PUT", "/kv/a", [field: value], body: "6789")
+            #expect(response.status == status && response.body.contains("\"code\":\"\(code)\""), "\(response.body)")
             #expect(node.operations.isEmpty)
         }
     }
 
     @Test func `base64 and time to live arrive decoded`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let before = wallMilliseconds()
             _ = try await http.json("PUT", "/kv/a?timeout=250", #"{"value":"/wA=","encoding":"base64","ttl":1.5}"#)
             _ = try await http("PUT", "/kv/b?ttl=60", ["Content-Type": "text/plain"], body: "raw")
@@ -81,9 +81,9 @@ import Testing
     ])
     func `conditions reach the leader`(headers: [String: String], condition: Condition) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.two, acks: 2, required: 2, value: nil))
-            let answer = try await http("PUT", "/kv/a", headers, body: "v")
-            #expect(answer.status == (condition == .absent ? 201 : 200))
+            node.respond(.written(.two, acks: 2, required: 2, value: nil))
+            let response = try await http("PUT", "/kv/a", headers, body: "v")
+            #expect(response.status == (condition == .absent ? 201 : 200))
             #expect(node.operations == [.put(.of("a"), value: Array("v".utf8), expiresAt: 0, condition)])
         }
     }
@@ -100,22 +100,22 @@ import Testing
 
     @Test func `deleting answers 204 with and without a value`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
             #expect(try await http("DELETE", "/kv/a").status == 204)
-            node.answer(.absent)
-            let answer = try await http("DELETE", "/kv/a", ["If-Match": "\"3.2.17\""])
-            #expect(answer.status == 204)
-            #expect(answer.body.isEmpty)
+            node.respond(.absent)
+            let response = try await http("DELETE", "/kv/a", ["If-Match": "\"3.2.17\""])
+            #expect(response.status == 204)
+            #expect(response.body.isEmpty)
             #expect(node.operations == [.delete(.of("a"), .none), .delete(.of("a"), .version([.one]))])
         }
     }
 
     @Test func `increment takes a step and gives the sum`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 3, required: 2, value: 42))
-            let answer = try await http.json("POST", "/kv/a/b/increment", #"{"by":-2}"#)
-            #expect(answer.status == 200)
-            #expect(answer.body.contains(#""value":"42""#))
+            node.respond(.written(.one, acks: 3, required: 2, value: 42))
+            let response = try await http.json("POST", "/kv/a/b/increment", #"{"by":-2}"#)
+            #expect(response.status == 200)
+            #expect(response.body.contains(#""value":"42""#))
             #expect(try await http("POST", "/kv/increment/increment").status == 200)
             #expect(node.operations == [.increment(.of("a/b"), by: -2), .increment(.of("increment"), by: 1)])
         }
@@ -123,7 +123,7 @@ import Testing
 
     @Test func `a key that ends in increment is reached by the other methods`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("a/increment", Array("v".utf8))))
+            node.respond(.value(.of("a/increment", Array("v".utf8))))
             #expect(try await http("GET", "/kv/a/increment").body.contains(#""key":"a/increment""#))
         }
     }
@@ -132,36 +132,36 @@ import Testing
 
     @Test func `text is answered as text and other bytes as base64`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("<é\"\u{1}>".utf8), expiresAt: 9_999_999_999_999)))
+            node.respond(.value(.of("k", Array("<é\"\u{1}>".utf8), expiresAt: 9_999_999_999_999)))
             let text = try await http("GET", "/kv/k")
             #expect(text.status == 200)
             #expect(
                 text.body == #"{"key":"k","value":"<é\"\u0001>","version":"3.2.17","expires_at":9999999999999}"# + "\n")
             #expect(text.headers["content-type"] == "application/json")
-            node.answer(.value(.of("k", [0xFF, 0x00])))
+            node.respond(.value(.of("k", [0xFF, 0x00])))
             #expect(try await http("GET", "/kv/k").body.contains(#""value":"/wA=","encoding":"base64""#))
         }
     }
 
     @Test func `a raw value is a download`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("<script>".utf8))))
-            let answer = try await http("GET", "/kv/k", ["Accept": "application/octet-stream"])
-            #expect(answer.body == "<script>")
-            #expect(answer.headers["content-type"] == "application/octet-stream")
-            #expect(answer.headers["content-disposition"] == "attachment")
+            node.respond(.value(.of("k", Array("<script>".utf8))))
+            let response = try await http("GET", "/kv/k", ["Accept": "application/octet-stream"])
+            #expect(response.body == "<script>")
+            #expect(response.headers["content-type"] == "application/octet-stream")
+            #expect(response.headers["content-disposition"] == "attachment")
         }
     }
 
     @Test func `HEAD has the fields of GET and no body`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("v".utf8))))
+            node.respond(.value(.of("k", Array("v".utf8))))
             let (get, head) = (try await http("GET", "/kv/k"), try await http("HEAD", "/kv/k"))
             #expect(head.status == 200)
             #expect(head.body.isEmpty)
             #expect(head.headers["content-length"] == get.headers["content-length"])
             #expect(head.headers["etag"] == get.headers["etag"])
-            node.answer(.absent)
+            node.respond(.absent)
             #expect(try await http("HEAD", "/kv/k").status == 404)
         }
     }
@@ -169,10 +169,10 @@ import Testing
     /// Each form is a separate representation, with its own strong ETag.
     @Test func `a known version is not sent again in the same form`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.value(.of("k", Array("v".utf8))))
+            node.respond(.value(.of("k", Array("v".utf8))))
             let raw = ["Accept": "application/octet-stream"]
             for (accept, own, other) in [([:], "3.2.17-json", "3.2.17"), (raw, "3.2.17", "3.2.17-json")] {
-                func get(_ name: String, _ tags: String) async throws -> RawHTTP.Answer {
+                func get(_ name: String, _ tags: String) async throws -> RawHTTP.Response {
                     try await http("GET", "/kv/k", accept.merging([name: tags]) { $1 })
                 }
                 let same = try await get("If-None-Match", "\"9.9.9\", W/\"\(own)\"")
@@ -188,7 +188,7 @@ import Testing
 
     @Test func `a weak tag that can't match is explained`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.conditionFailed(current: .one))
+            node.respond(.conditionFailed(current: .one))
             let weak = try await http("PUT", "/kv/k", ["If-Match": "W/\"3.2.17\""], body: "v")
             #expect(weak.status == 412 && weak.body.contains("weak"), "\(weak.body)")
             let old = try await http("PUT", "/kv/k", ["If-Match": "W/\"3.2.16\""], body: "v")
@@ -230,20 +230,20 @@ import Testing
     ])
     func `outcomes become problems`(outcome: Outcome, status: Int, code: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(outcome)
-            let answer = try await http("PUT", "/kv/a", ["X-Request-Id": "mine-1"], body: "1")
-            #expect(answer.status == status)
-            #expect(answer.headers["content-type"] == "application/problem+json")
-            #expect(answer.headers["kv-served-by"] == "worker1")
-            #expect(answer.body.contains("\"code\":\"\(code)\""))
-            #expect(answer.body.contains(#""request_id":"mine-1""#))
-            #expect((answer.headers["retry-after"] == "1") == (status == 503))
+            node.respond(outcome)
+            let response = try await http("PUT", "/kv/a", ["X-Request-Id": "mine-1"], body: "1")
+            #expect(response.status == status)
+            #expect(response.headers["content-type"] == "application/problem+json")
+            #expect(response.headers["kv-served-by"] == "worker1")
+            #expect(response.body.contains("\"code\":\"\(code)\""))
+            #expect(response.body.contains(#""request_id":"mine-1""#))
+            #expect((response.headers["retry-after"] == "1") == (status == 503))
             switch status {
-            case 503: #expect(answer.body.contains(#""outcome":"not_applied""#))
-            case 504: #expect(answer.body.contains(#""required":2,"acked":1,"outcome":"unknown""#))
+            case 503: #expect(response.body.contains(#""outcome":"not_applied""#))
+            case 504: #expect(response.body.contains(#""required":2,"acked":1,"outcome":"unknown""#))
             default: break
             }
-            if outcome == .conditionFailed(current: .two) { #expect(answer.headers["etag"] == "\"3.2.18\"") }
+            if outcome == .conditionFailed(current: .two) { #expect(response.headers["etag"] == "\"3.2.18\"") }
         }
     }
 }

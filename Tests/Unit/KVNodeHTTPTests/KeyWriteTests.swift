@@ -73,9 +73,9 @@ import Testing
 
     @Test func `a traced write names who was asked, and who decided`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(Self.written)
-            let answer = try await http.json("PUT", "/kv/a?trace=true", #"{"value":"v"}"#)
-            #expect(answer.body.contains(#","path":{"asked":"worker1","leader":"worker2"}}"#), "\(answer.body)")
+            node.respond(Self.written)
+            let response = try await http.json("PUT", "/kv/a?trace=true", #"{"value":"v"}"#)
+            #expect(response.body.contains(#","path":{"asked":"worker1","leader":"worker2"}}"#), "\(response.body)")
             #expect(!(try await http.json("PUT", "/kv/a?trace=false", #"{"value":"v"}"#)).body.contains("path"))
         }
     }

@@ -30,10 +30,10 @@ import Testing
     func `a preview is the beginning of the text`(_ value: String, _ length: Int, _ shown: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { ($0.keys, $0.listedValue) = ([.of("a")], Array(value.utf8)) }
-            let answer = try await http("GET", "/keys?preview=\(length)").body
+            let response = try await http("GET", "/keys?preview=\(length)").body
             #expect(
-                answer.contains(#"{"key":"a","value":"\#(shown)","version":"3.2.17","size":\#(value.utf8.count)}"#),
-                "\(answer)")
+                response.contains(#"{"key":"a","value":"\#(shown)","version":"3.2.17","size":\#(value.utf8.count)}"#),
+                "\(response)")
         }
     }
 
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `a delimiter groups keys as folders`() async throws {
+    @Test func `a delimiter groups keys as directories`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.keys = ["a/1", "a/2", "a/3", "b", "c/x/y", "d"].map(Key.of) }
             let all = try await http("GET", "/keys?delimiter=/&limit=4")
@@ -87,14 +87,14 @@ import Testing
 
     @Test func `a batch adds to numbers`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: 7))
-            let answer = try await http.json(
+            node.respond(.written(.one, acks: 2, required: 2, value: 7))
+            let response = try await http.json(
                 "POST", "/batch",
                 #"{"operations":[{"op":"increment","key":"a"},{"op":"increment","key":"b","by":-2}]}"#)
             #expect(
-                answer.body.contains(
+                response.body.contains(
                     #"{"op":"increment","key":"a","status":200,"value":"7","version":"3.2.17","acks":2,"required":2}"#),
-                "\(answer.body)")
+                "\(response.body)")
             #expect(Set(node.operations.map { "\($0)" }).count == 2)
             #expect(node.operations.contains(.increment(.of("b"), by: -2)))
             for wrong in [
@@ -109,18 +109,19 @@ import Testing
 
     @Test func `a batch answers each operation`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(.written(.one, acks: 2, required: 2, value: nil))
-            let answer = try await http.json(
+            node.respond(.written(.one, acks: 2, required: 2, value: nil))
+            let response = try await http.json(
                 "POST", "/batch",
                 #"{"operations":[{"op":"put","key":"a","value":"1"},{"op":"delete","key":"a"},{"op":"put","key":"b","value":"2"}]}"#
             )
-            #expect(answer.status == 200)
+            #expect(response.status == 200)
             #expect(
-                answer.body.contains(#"{"op":"put","key":"a","status":200,"version":"3.2.17","acks":2,"required":2}"#))
-            #expect(answer.body.contains(#"{"op":"delete","key":"a","status":204"#))
+                response.body.contains(#"{"op":"put","key":"a","status":200,"version":"3.2.17","acks":2,"required":2}"#)
+            )
+            #expect(response.body.contains(#"{"op":"delete","key":"a","status":204"#))
             let onA = node.operations.filter { $0.key == .of("a") }
             #expect(onA == [.put(.of("a"), value: [49], expiresAt: 0, .none), .delete(.of("a"), .none)])
-            node.answer(.unknown(acked: 1, required: 2))
+            node.respond(.unknown(acked: 1, required: 2))
             let unknown = try await http.json("POST", "/batch", #"{"operations":[{"op":"delete","key":"a"}]}"#)
             #expect(unknown.body.contains(#""status":504"#))
             #expect(unknown.body.contains(#""outcome":"unknown""#))
@@ -152,11 +153,11 @@ import Testing
                         .init(node: "worker3", isLeader: false, state: .unreachable, record: nil),
                     ])
             }
-            let answer = try await http("GET", "/replicas?key=a")
-            #expect(answer.status == 200)
-            #expect(answer.body.contains(#"{"node":"worker1","role":"leader","state":"ok","agrees":true"#))
-            #expect(answer.body.contains(#"{"node":"worker2","role":"member","state":"ok","agrees":false"#))
-            #expect(answer.body.contains(#"{"node":"worker3","role":"member","state":"unreachable","agrees":false}"#))
+            let response = try await http("GET", "/replicas?key=a")
+            #expect(response.status == 200)
+            #expect(response.body.contains(#"{"node":"worker1","role":"leader","state":"ok","agrees":true"#))
+            #expect(response.body.contains(#"{"node":"worker2","role":"member","state":"ok","agrees":false"#))
+            #expect(response.body.contains(#"{"node":"worker3","role":"member","state":"unreachable","agrees":false}"#))
             node.script.withLock {
                 $0.replicas.replicas = [.init(node: "worker1", isLeader: true, state: .missing, record: nil)]
             }

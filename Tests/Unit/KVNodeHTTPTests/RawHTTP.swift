@@ -49,7 +49,7 @@ func withServer(
 struct RawHTTP: Sendable {
     let port: Int
 
-    struct Answer: Sendable {
+    struct Response: Sendable {
         var status: Int
         var headers: [String: String]
         var body: String
@@ -58,7 +58,7 @@ struct RawHTTP: Sendable {
     /// Sends one request and returns the response. The connection is closed afterwards.
     func callAsFunction(
         _ method: String, _ target: String, _ headers: [String: String] = [:], body: String? = nil
-    ) async throws -> Answer {
+    ) async throws -> Response {
         var text = "\(method) \(target) HTTP/1.1\r\nHost: localhost:\(port)\r\nConnection: close\r\n"
         for (name, value) in headers { text += "\(name): \(value)\r\n" }
         if let body { text += "Content-Length: \(body.utf8.count)\r\n" }
@@ -66,23 +66,23 @@ struct RawHTTP: Sendable {
     }
 
     func json(_ method: String, _ target: String, _ body: String, _ headers: [String: String] = [:]) async throws
-        -> Answer
+        -> Response
     {
         try await self(method, target, headers.merging(["Content-Type": "application/json"]) { $1 }, body: body)
     }
 
     /// Sends the bytes and reads until the server closes.
-    func send(_ bytes: [UInt8]) async throws -> Answer {
+    func send(_ bytes: [UInt8]) async throws -> Response {
         let text = String(decoding: try await sendRaw(bytes), as: UTF8.self)
         return try #require(RawHTTP.parse(text), "no HTTP answer: \(text.prefix(200))")
     }
 
     /// Blocking calls run on their own thread, because the server under test needs the threads that tasks share.
     func sendRaw(_ bytes: [UInt8]) async throws -> [UInt8] {
-        let answer: [UInt8]? = await withCheckedContinuation { continuation in
+        let response: [UInt8]? = await withCheckedContinuation { continuation in
             Thread.detachNewThread { continuation.resume(returning: request(bytes)) }
         }
-        return try #require(answer, "no connection")
+        return try #require(response, "no connection")
     }
 
     /// Passes a connection to `body`, which may block.
@@ -104,7 +104,7 @@ struct RawHTTP: Sendable {
         return connection.receive(upTo: .max)
     }
 
-    static func parse(_ text: String) -> Answer? {
+    static func parse(_ text: String) -> Response? {
         guard let end = text.firstRange(of: "\r\n\r\n") else { return nil }
         let lines = text[..<end.lowerBound].split(separator: "\r\n")
         guard let first = lines.first, let status = Int(first.split(separator: " ").dropFirst().first ?? "") else {
@@ -117,6 +117,6 @@ struct RawHTTP: Sendable {
             let value = parts.last.map { String($0.drop { $0 == " " }) } ?? ""
             headers[String(parts[0]).lowercased()] = value
         }
-        return Answer(status: status, headers: headers, body: String(text[end.upperBound...]))
+        return Response(status: status, headers: headers, body: String(text[end.upperBound...]))
     }
 }

@@ -23,7 +23,7 @@ import Testing
 
     @Test func `a slow reader holds its share until it disconnects`() async throws {
         try await withServer(limits: limits(1 << 20)) { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(value(8 << 20))
+            node.respond(value(8 << 20))
             let request = "GET /kv/k HTTP/1.1\r\nHost: x\r\nAccept: application/octet-stream\r\n\r\n"
             let statuses = try await http.connected(receiveBuffer: 65_536) { slow -> [String] in
                 [slow, RawConnection(port: http.port)].compactMap { $0 }.map { connection in
@@ -40,14 +40,14 @@ import Testing
 
     @Test func `an exhausted budget rejects large reads and serves small ones`() async throws {
         try await withServer(limits: limits(0)) { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(value(20_000))
+            node.respond(value(20_000))
             #expect(try await http("GET", "/kv/k").status == 200)
-            node.answer(value(20_000, of: 0))
+            node.respond(value(20_000, of: 0))
             #expect(try await http("GET", "/kv/k").status == 503)
-            node.answer(value(100_000))
+            node.respond(value(100_000))
             let batch = try await http.json("POST", "/batch", #"{"operations":[{"op":"get","key":"k"}]}"#)
             #expect(batch.status == 200 && batch.body.contains("overloaded"))
-            node.answer(.transacted(true, [value(100_000)]))
+            node.respond(.transacted(true, [value(100_000)]))
             #expect(try await http.json("POST", "/txn", #"{"then":[{"op":"get","key":"k"}]}"#).status == 503)
             #expect(try await http.json("POST", "/txn", Self.mixed).status == 200, "a commit is never rejected")
             node.script.withLock { ($0.keys, $0.listedValue) = ([.of("k")], [UInt8](repeating: 65, count: 100_000)) }
@@ -63,7 +63,7 @@ import Testing
         for expected in cases {
             try await withServer(limits: limits(expected.budget)) { (http: RawHTTP, node: ScriptedNode) async throws in
                 node.script.withLock { $0.level = expected.level }
-                node.answer(.refused(.tooLarge))
+                node.respond(.refused(.tooLarge))
                 let response = try await http.json("POST", "/txn", Self.mixed)
                 #expect(response.status == expected.status && response.body.contains("not_applied"))
                 #expect(readLimits(node) == expected.limits)

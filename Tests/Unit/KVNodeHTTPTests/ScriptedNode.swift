@@ -37,7 +37,7 @@ final class ScriptedNode: NodeService {
         var offered: Set<Int> = []
         var taken = 0
         /// The events that a watch delivers before it ends.
-        var news: [WatchNews] = []
+        var news: [WatchReport] = []
         var isHolding = false
         var held: [@Sendable () -> Void] = []
     }
@@ -45,31 +45,31 @@ final class ScriptedNode: NodeService {
     let script = Mutex(Script())
 
     func submit(
-        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void
+        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void
     ) {
-        let answer: Answer? = script.withLock { script in
+        let response: OperationResult? = script.withLock { script in
             script.operations.append(operation)
             script.timeouts.append(timeoutMilliseconds)
             let outcome = script.first.isEmpty ? script.outcome : script.first.removeFirst()
-            let answer = Answer(outcome: outcome, leader: script.leader)
-            guard script.isHolding else { return answer }
-            script.held.append { completion(answer) }
+            let response = OperationResult(outcome: outcome, leader: script.leader)
+            guard script.isHolding else { return response }
+            script.held.append { completion(response) }
             return nil
         }
-        if let answer { completion(answer) }
+        if let response { completion(response) }
     }
 
     /// Makes operations wait from now on.
-    func holdAnswers() { script.withLock { $0.isHolding = true } }
+    func holdResponses() { script.withLock { $0.isHolding = true } }
 
     /// Completes the waiting operations, and stops holding new ones.
-    func releaseAnswers() {
+    func releaseResponses() {
         let held = script.withLock { script in
             script.isHolding = false
             defer { script.held = [] }
             return script.held
         }
-        for answer in held { answer() }
+        for respond in held { respond() }
     }
 
     /// Blocks until an operation has been requested.
@@ -103,7 +103,7 @@ final class ScriptedNode: NodeService {
         }
     }
 
-    func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
+    func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
         let (news, offered) = script.withLock { script in
             script.watches.append(request)
             return (script.news, script.offered)
@@ -128,7 +128,7 @@ final class ScriptedNode: NodeService {
             reasons: reasons, replicas: 48, leading: 16, leaderless: 0, connectedPeers: 3, peers: 3, keys: 5,
             bytesOnDisk: 4_096, bytesFree: 1 << 30, overlayBytes: 0, journalDurable: 99,
             counters: [.init(name: "elections_won", help: "Elections won.", value: 2)],
-            backendFigures: [.init(name: "pages", help: "Pages.", value: 1)])
+            backendMetrics: [.init(name: "pages", help: "Pages.", value: 1)])
         status.reasonCodes = script.withLock { $0.reasonCodes }
         status.clusterID = .max
         (status.backendName, status.bytesReusable) = (script.withLock { $0.backendName }, 1_000)
@@ -138,7 +138,7 @@ final class ScriptedNode: NodeService {
         return status
     }
 
-    func answer(_ outcome: Outcome) { script.withLock { $0.outcome = outcome } }
+    func respond(_ outcome: Outcome) { script.withLock { $0.outcome = outcome } }
     var operations: [Operation] { script.withLock { $0.operations } }
 }
 

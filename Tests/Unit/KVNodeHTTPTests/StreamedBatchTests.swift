@@ -14,14 +14,14 @@ import Testing
 
     @Test func `results that arrive together are one line, and name only another node as the leader`() async throws {
         try await withServer { (http: RawHTTP, node) async throws in
-            node.answer(written)
+            node.respond(written)
             for (leader, field) in [("worker1", ""), ("worker2", #""leader":"worker2","#)] {
                 node.script.withLock { $0.leader = leader }
-                let answer = try await http.json("POST", "/batch?stream=true&timeout=77", puts)
+                let response = try await http.json("POST", "/batch?stream=true&timeout=77", puts)
                 #expect(
-                    answer.body == #"{"results":[\#(result(0, leader: field)),\#(result(1, leader: field))]}"# + "\n")
-                #expect(answer.headers["content-type"] == "application/x-ndjson")
-                #expect(answer.headers["content-length"] == "\(answer.body.utf8.count)")
+                    response.body == #"{"results":[\#(result(0, leader: field)),\#(result(1, leader: field))]}"# + "\n")
+                #expect(response.headers["content-type"] == "application/x-ndjson")
+                #expect(response.headers["content-length"] == "\(response.body.utf8.count)")
             }
             #expect(node.script.withLock { $0.timeouts } == [77, 77, 77, 77])
             #expect(
@@ -41,29 +41,29 @@ import Testing
                 while bytes.suffix(3) != Array("]}\n".utf8), let byte = connection.receive(upTo: 1).first {
                     bytes.append(byte)
                 }
-                node.releaseAnswers()
+                node.releaseResponses()
                 connection.send("DELETE /kv/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
                 return String(decoding: bytes + connection.receive(upTo: .max), as: UTF8.self)
             }
-            let answer = try #require(RawHTTP.parse(text))
+            let response = try #require(RawHTTP.parse(text))
             let chunks = [1, 0].map { #"{"results":[\#(result($0))]}"# + "\n" }
                 .map { "\(String($0.utf8.count, radix: 16))\r\n\($0)\r\n" }
-            #expect(answer.headers["transfer-encoding"] == "chunked" && answer.headers["content-length"] == nil)
-            #expect(answer.body.lowercased().hasPrefix(chunks.joined() + "0\r\n\r\nhttp/1.1 204"), "\(answer.body)")
+            #expect(response.headers["transfer-encoding"] == "chunked" && response.headers["content-length"] == nil)
+            #expect(response.body.lowercased().hasPrefix(chunks.joined() + "0\r\n\r\nhttp/1.1 204"), "\(response.body)")
         }
     }
 
     @Test func `without stream, the second operation on a key waits for the first`() async throws {
         try await withServer { (http: RawHTTP, node) async throws in
             node.script.withLock { ($0.outcome, $0.isHolding) = (written, true) }
-            async let answer = http.json("POST", "/batch", puts)
+            async let response = http.json("POST", "/batch", puts)
             let started = try await http.connected { _ in
                 node.whenAsked {}
-                defer { node.releaseAnswers() }
+                defer { node.releaseResponses() }
                 return node.operations.count
             }
             #expect(started == 1)
-            let status = try await answer.status
+            let status = try await response.status
             #expect(status == 200 && node.operations.count == 2)
         }
     }

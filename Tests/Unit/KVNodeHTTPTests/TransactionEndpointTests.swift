@@ -11,14 +11,14 @@ import Testing
 @Suite(.timeLimit(.minutes(2))) struct TransactionEndpointTests {
     @Test func `what is written in JSON is asked and answered`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(
+            node.respond(
                 .transacted(
                     true,
                     [
                         .written(.one, acks: 2, required: 2, value: nil),
                         .written(.two, acks: 2, required: 2, value: 7), .absent,
                     ]))
-            let answer = try await http.json(
+            let response = try await http.json(
                 "POST", "/txn?timeout=700",
                 #"""
                 {"if":[{"key":"{a}v","version":"3.2.17"},{"key":"{a}w","value":"AP8=","encoding":"base64"},
@@ -26,13 +26,13 @@ import Testing
                  "then":[{"op":"put","key":"{a}p","value":"1"},{"op":"increment","key":"{a}i","by":3},{"op":"get","key":"{a}g"}],
                  "else":[{"op":"delete","key":"{a}p"}]}
                 """#)
-            #expect(answer.status == 200)
+            #expect(response.status == 200)
             #expect(
-                answer.body.hasPrefix(
+                response.body.hasPrefix(
                     #"{"committed":true,"results":[{"op":"put","key":"{a}p","status":200,"version":"3.2.17","acks":2,"required":2},"#
                         + #"{"op":"increment","key":"{a}i","status":200,"value":"7","version":"3.2.18","acks":2,"required":2},"#
-                        + #"{"op":"get","key":"{a}g","#), "\(answer.body)")
-            #expect(answer.body.contains(#""status":404"#))
+                        + #"{"op":"get","key":"{a}g","#), "\(response.body)")
+            #expect(response.body.contains(#""status":404"#))
             let tests: [Transaction.Test] = [
                 .init(.of("{a}v"), .version(.one)), .init(.of("{a}w"), .value([0, 255])), .init(.of("{a}x"), .present),
                 .init(.of("{a}y"), .absent), .init(.of("{a}z"), .absent),
@@ -57,10 +57,10 @@ import Testing
     ])
     func `failures are those of any write`(outcome: Outcome, status: Int, code: String, what: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.answer(outcome)
-            let answer = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"a"}]}"#)
-            #expect(answer.status == status)
-            #expect(answer.body.contains(#""code":"\#(code)""#) && answer.body.contains(#""outcome":"\#(what)""#))
+            node.respond(outcome)
+            let response = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"a"}]}"#)
+            #expect(response.status == status)
+            #expect(response.body.contains(#""code":"\#(code)""#) && response.body.contains(#""outcome":"\#(what)""#))
         }
     }
 
@@ -83,9 +83,10 @@ import Testing
     ])
     func `what can't be done does nothing, and says why`(body: String, status: Int, code: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http.json("POST", "/txn", body)
+            let response = try await http.json("POST", "/txn", body)
             #expect(
-                answer.status == status && answer.body.contains(#""code":"\#(code)""#), "\(answer.body.prefix(300))")
+                response.status == status && response.body.contains(#""code":"\#(code)""#),
+                "\(response.body.prefix(300))")
             #expect(node.operations.isEmpty)
         }
     }
@@ -95,7 +96,7 @@ import Testing
             let value = String(repeating: "v", count: 4_096)
             let long = try await http.json("POST", "/txn", #"{"then":[{"op":"put","key":"a","value":"\#(value)"}]}"#)
             #expect(long.status == 413 && long.body.contains("body_too_large") && node.operations.isEmpty)
-            node.answer(.notANumber(current: .one))
+            node.respond(.notANumber(current: .one))
             let refused = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"{a}n"}]}"#)
             #expect(refused.status == 409 && refused.body.contains(#"\"{a}n\""#), "\(refused.body)")
         }
@@ -103,8 +104,8 @@ import Testing
 
     @Test func `nothing to do is done`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http.json("POST", "/txn", "{}")
-            #expect(answer.status == 200 && answer.body == #"{"committed":true,"results":[]}"# + "\n")
+            let response = try await http.json("POST", "/txn", "{}")
+            #expect(response.status == 200 && response.body == #"{"committed":true,"results":[]}"# + "\n")
             #expect(node.operations.isEmpty)
         }
     }
@@ -112,9 +113,9 @@ import Testing
     @Test func `a cluster that is being upgraded has none`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.level = ClusterLevel.transactions - 1 }
-            let answer = try await http.json("POST", "/txn", #"{"then":[{"op":"get","key":"a"}]}"#)
-            #expect(answer.status == 503 && answer.body.contains("upgrade_unfinished"))
-            #expect(answer.body.contains(#""outcome":"not_applied""#))
+            let response = try await http.json("POST", "/txn", #"{"then":[{"op":"get","key":"a"}]}"#)
+            #expect(response.status == 503 && response.body.contains("upgrade_unfinished"))
+            #expect(response.body.contains(#""outcome":"not_applied""#))
             #expect(node.operations.isEmpty)
         }
     }
@@ -124,14 +125,14 @@ import Testing
             let change = ChosenChange(key: .of("a"), record: .of("a", [49]), transaction: .one)
             node.script.withLock { script in
                 script.news = [
-                    WatchNews(changes: [change], cursor: WatchCursor(bytes: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0])!)
+                    WatchReport(changes: [change], cursor: WatchCursor(bytes: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0])!)
                 ]
             }
-            let answer = try await http("GET", "/watch")
+            let response = try await http("GET", "/watch")
             #expect(
-                answer.body.contains(
+                response.body.contains(
                     #"data: {"key":"a","value":"1","version":"3.2.17","transaction":"3.2.17","last":true}"#),
-                "\(answer.body)")
+                "\(response.body)")
         }
     }
 }

@@ -23,20 +23,20 @@ import Testing
             let (first, second) = (try Self.cursor(1), try Self.cursor(2))
             node.script.withLock {
                 $0.news = [
-                    WatchNews(isReset: true, cursor: first),
-                    WatchNews(
+                    WatchReport(isReset: true, cursor: first),
+                    WatchReport(
                         changes: [
                             Self.change("a", "1\n2"), Self.change("a", nil), Self.change("b", nil, expiresAt: 5),
                         ], cursor: second),
                 ]
             }
-            let answer = try await http("GET", "/watch?prefix=a%2F")
-            #expect(answer.status == 200 && answer.headers["content-type"] == "text/event-stream")
-            #expect(answer.headers["x-accel-buffering"] == "no")
+            let response = try await http("GET", "/watch?prefix=a%2F")
+            #expect(response.status == 200 && response.headers["content-type"] == "text/event-stream")
+            #expect(response.headers["x-accel-buffering"] == "no")
             let id = String(decoding: Base64.encodeURLSafe(first.bytes), as: UTF8.self)
-            #expect(answer.body.contains("id: \(id)\nevent: reset\ndata: {}\n\n"), "\(answer.body)")
+            #expect(response.body.contains("id: \(id)\nevent: reset\ndata: {}\n\n"), "\(response.body)")
             #expect(
-                answer.body.contains(
+                response.body.contains(
                     """
                     event: put
                     data: {"key":"a","value":"1\\n2","version":"3.2.17"}
@@ -48,7 +48,7 @@ import Testing
                     data: {"key":"b","version":"3.2.17","expires_at":5}
 
 
-                    """) && !answer.body.contains("\n\n\n"), "\(answer.body)")
+                    """) && !response.body.contains("\n\n\n"), "\(response.body)")
             _ = try await http("GET", "/watch?values=false", ["Last-Event-ID": id])
             let requests = node.script.withLock { $0.watches }
             #expect(requests.map(\.prefix) == [Array("a/".utf8), []] && requests.map(\.key) == [nil, nil])
@@ -66,8 +66,8 @@ import Testing
             var bodies: [[Substring]] = []
             for offered: Set<Int> in [[], [0, 2, 3, 6]] {
                 node.script.withLock { script in
-                    script.news = [WatchNews(isReset: true, cursor: cursor)]
-                    script.news += changes.map { WatchNews(changes: [$0], cursor: cursor) }
+                    script.news = [WatchReport(isReset: true, cursor: cursor)]
+                    script.news += changes.map { WatchReport(changes: [$0], cursor: cursor) }
                     script.offered = offered
                 }
                 let text = String(decoding: try await http.sendRaw(Array(request.utf8)), as: UTF8.self)
@@ -87,9 +87,9 @@ import Testing
             let cursors = try (1...3).map(Self.cursor)
             node.script.withLock {
                 $0.news = [
-                    WatchNews(isReset: true, cursor: cursors[0]),
-                    WatchNews(changes: [Self.change("small", "1")], cursor: cursors[1]),
-                    WatchNews(
+                    WatchReport(isReset: true, cursor: cursors[0]),
+                    WatchReport(changes: [Self.change("small", "1")], cursor: cursors[1]),
+                    WatchReport(
                         changes: [Self.change("large", String(repeating: "\u{1}", count: 70_000))], cursor: cursors[2]),
                 ]
             }
@@ -105,8 +105,8 @@ import Testing
         async throws
     {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let answer = try await http("GET", "/watch", ["Last-Event-ID": id])
-            #expect(answer.status == 400 && answer.body.contains("bad_event_id"))
+            let response = try await http("GET", "/watch", ["Last-Event-ID": id])
+            #expect(response.status == 400 && response.body.contains("bad_event_id"))
             #expect(try await http("POST", "/watch").status == 405)
             #expect(try await http("GET", "/watch?perfix=a").status == 400)
             #expect(node.script.withLock { $0.watches.isEmpty })

@@ -32,21 +32,21 @@ import Testing
 
     @Test func `a restarted controller counts at once, two in turn don't`() {
         var trust = ControllerTrust()
-        trust.hear(1, now: 0)
-        trust.hear(2, now: 500)
+        trust.noteResponse(1, now: 0)
+        trust.noteResponse(2, now: 500)
         #expect(!trust.isContested)
-        trust.hear(1, now: 1_000)
+        trust.noteResponse(1, now: 1_000)
         #expect(trust.objection(to: reply(.welcome), cluster: 7, epoch: 5) == .contested)
         // The second controller was stopped. Five seconds after its last response, the first is trusted again.
         for now in stride(from: UInt64(1_500), to: 5_500, by: 500) {
-            trust.hear(1, now: now)
+            trust.noteResponse(1, now: now)
             #expect(trust.isContested, "at \(now)")
         }
-        trust.hear(1, now: 5_500)
+        trust.noteResponse(1, now: 5_500)
         #expect(!trust.isContested)
     }
 
-    @Test func `a node shows where its folder was found until the controller welcomes it`() {
+    @Test func `a node shows where its directory was found until the controller welcomes it`() {
         var position = StartPosition(found: 100)
         // Startup itself has written something.
         #expect(position.shown(101) == 100)

@@ -14,9 +14,9 @@ import Testing
             return aftermath.takeChecks(of: all)
         }
         #expect(checks == [[], [], all, [], []])
-        aftermath.update(isAuditing: { $0 == all[0] }, isMoving: { _ in false })
+        aftermath.update(isChecking: { $0 == all[0] }, isMoving: { _ in false })
         #expect(aftermath.checking == [all[0]])
-        aftermath.update(isAuditing: { _ in false }, isMoving: { _ in false })
+        aftermath.update(isChecking: { _ in false }, isMoving: { _ in false })
         #expect(aftermath.isIdle)
     }
 

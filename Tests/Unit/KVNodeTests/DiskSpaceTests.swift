@@ -37,7 +37,7 @@ import Testing
     @Test func `a follower drops a value that does not fit, and reports its disk`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(1 << 20)
-        #expect(!node.core.disk.isTooFull(for: try accept("a", bytes: 100 << 10)) && !node.core.disk.refusesWrites)
+        #expect(!node.core.disk.isTooFull(for: try accept("a", bytes: 100 << 10)) && !node.core.disk.rejectsWrites)
         #expect(node.core.disk.isTooFull(for: try accept("a", bytes: 600 << 10)))
         #expect(node.storage.degradation?.description.contains("600 KiB does not fit") == true)
         #expect(node.outcome(of: .delete(try Key("a"), .none))?.isApplied == true)
@@ -216,7 +216,7 @@ import Testing
         let value = try write("a", bytes: 8 << 20)
         for _ in 0..<2 { node.storage.put(SteppedCore.partition, value.key, value.record, replacing: nil) }
         node.run()
-        #expect(node.storage.journal.figures.reserveRoom ?? 0 > 55 << 20)
+        #expect(node.storage.journal.metrics.reserveSpace ?? 0 > 55 << 20)
         #expect(node.storage.freeSpace.map { $0.journalBytesForValues >> 20 } == 39)
     }
 

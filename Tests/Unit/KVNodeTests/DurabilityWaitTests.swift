@@ -17,7 +17,7 @@ import Testing
         func send(_ messages: [PeerMessage], to node: NodeID) {}
     }
 
-    private final class Answers: Sendable {
+    private final class Responses: Sendable {
         let all = Mutex<[Bool]>([])
     }
 
@@ -46,14 +46,14 @@ import Testing
         logger: Logger = Logger(label: "a") { _ in SwiftLogNoOpLogHandler() },
         _ body: (NodeCore, NodeStorage) async throws -> Void
     ) async throws {
-        let folder = FileManager.default.temporaryDirectory.appending(path: "kv-wait-\(UUID().uuidString)")
+        let directory = FileManager.default.temporaryDirectory.appending(path: "kv-wait-\(UUID().uuidString)")
         try FileManager.default.createDirectory(
-            at: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-        defer { try? FileManager.default.removeItem(at: folder) }
+            at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        defer { try? FileManager.default.removeItem(at: directory) }
         let backend = try MemoryBackend.factory.open(
-            BackendContext(path: folder.path, partitions: 1, options: ["allow_volatile": .boolean(true)]))
+            BackendContext(path: directory.path, partitions: 1, options: ["allow_volatile": .boolean(true)]))
         let storage = try NodeStorage(
-            folder: DataFolder(path: folder.path, backendType: "memory"), backend: backend, partitions: 1,
+            directory: DataDirectory(path: directory.path, backendType: "memory"), backend: backend, partitions: 1,
             settings: NodeStorage.Settings(seed: 1), notify: { _ in })
         let core = NodeCore(
             settings: NodeSettings(
@@ -70,13 +70,13 @@ import Testing
 
     @Test func `who waits for the disk is let go when the node stops`() async throws {
         try await withCore { core, _ in
-            let answers = Answers()
-            core.turn([.whenDurable { isDurable in answers.all.withLock { $0.append(isDurable) } }])
-            #expect(answers.all.withLock { $0 } == [])
+            let responses = Responses()
+            core.turn([.whenDurable { isDurable in responses.all.withLock { $0.append(isDurable) } }])
+            #expect(responses.all.withLock { $0 } == [])
             core.turn([.stopWaiting])
-            #expect(answers.all.withLock { $0 } == [false])
-            core.turn([.whenDurable { isDurable in answers.all.withLock { $0.append(isDurable) } }])
-            #expect(answers.all.withLock { $0 } == [false, false])
+            #expect(responses.all.withLock { $0 } == [false])
+            core.turn([.whenDurable { isDurable in responses.all.withLock { $0.append(isDurable) } }])
+            #expect(responses.all.withLock { $0 } == [false, false])
         }
     }
 

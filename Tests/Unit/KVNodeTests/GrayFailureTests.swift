@@ -19,7 +19,7 @@ import Testing
 
     @Test func hungSyncMakesANodeUnready() {
         #expect(StorageHealth(syncMilliseconds: 4_999).conditions.isEmpty)
-        var watch = JournalWatch()
+        var watch = JournalStallDetector()
         _ = watch.look(appended: 1, durable: 1, now: 1_000)
         for now in stride(from: 1_050 as UInt64, through: 8_000, by: 50) {
             _ = watch.look(appended: 2, durable: 1, now: now)

@@ -74,9 +74,9 @@ import Testing
         for client in clients { results.append(await client.value) }
         #expect(tally.counts.withLock { $0.unknown } == 0)
         for (key, result) in zip(keys, results) {
-            let answer = await members[0].node.execute(.increment(key, by: 0), timeoutMilliseconds: 10_000)
-            guard case .written(_, _, _, let value) = answer.outcome else {
-                Issue.record("\(key): \(answer.outcome)")
+            let response = await members[0].node.execute(.increment(key, by: 0), timeoutMilliseconds: 10_000)
+            guard case .written(_, _, _, let value) = response.outcome else {
+                Issue.record("\(key): \(response.outcome)")
                 continue
             }
             #expect(value == result, "\(key) was counted twice, or not at all")
@@ -88,9 +88,9 @@ import Testing
     @Test func aNodeAloneStopsAtOnce() async throws {
         let cluster = try TestCluster(nodes: 1)
         let members = try cluster.startAll()
-        let answer = await members[0].node.execute(
+        let response = await members[0].node.execute(
             .put(try Key("a"), value: [1], expiresAt: 0, .none), timeoutMilliseconds: 10_000)
-        guard case .written = answer.outcome else { throw TestFailure(what: "a write, got \(answer.outcome)") }
+        guard case .written = response.outcome else { throw TestFailure(what: "a write, got \(response.outcome)") }
         let begun = ContinuousClock.now
         try await cluster.end(members)
         #expect(ContinuousClock.now - begun < .seconds(5))

@@ -12,10 +12,10 @@ import Testing
     private typealias Cut = TestCluster.Cut
 
     private func isWritten(_ node: Node, _ key: String) async throws -> Bool {
-        let answer = await node.execute(
+        let result = await node.execute(
             .put(try Key(key), value: [1], expiresAt: 0, .none), timeoutMilliseconds: 5_000)
-        if case .written = answer.outcome { return true }
-        print("\(key) was not written: \(answer.outcome)")
+        if case .written = result.outcome { return true }
+        print("\(key) was not written: \(result.outcome)")
         return false
     }
 

@@ -48,7 +48,7 @@ import Testing
         try await cluster.settle([member])
         _ = await member.node.core.perform { $0.replicas.step(PartitionID(3), .corrupt) }
         try await cluster.stop(member)
-        let path = cluster.folder.appending(path: member.name).path
+        let path = cluster.directory.appending(path: member.name).path
         let backend = try FileBackend.factory.open(BackendContext(path: path, partitions: TestCluster.partitions))
         let declared = try Node.metadataNames(in: backend) + [StorageManifest.name, StorageCheckpoint.name]
         try backend.close()

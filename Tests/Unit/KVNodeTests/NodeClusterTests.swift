@@ -8,30 +8,30 @@ import Testing
 @testable import KVNode
 
 @Suite(.serialized) struct NodeClusterTests {
-    private func put(_ node: Node, _ key: String, _ value: String) async throws -> Answer {
+    private func put(_ node: Node, _ key: String, _ value: String) async throws -> OperationResult {
         await node.execute(
             .put(try Key(key), value: Array(value.utf8), expiresAt: 0, .none), timeoutMilliseconds: 10_000)
     }
 
     private func get(_ node: Node, _ key: String) async throws -> String? {
-        let answer = await node.execute(.get(try Key(key)), timeoutMilliseconds: 10_000)
-        switch answer.outcome {
+        let result = await node.execute(.get(try Key(key)), timeoutMilliseconds: 10_000)
+        switch result.outcome {
         case .value(let record): return record.value.map { String(decoding: $0, as: UTF8.self) }
         case .absent: return nil
-        default: throw TestFailure(what: "a read of \(key), got \(answer.outcome)")
+        default: throw TestFailure(what: "a read of \(key), got \(result.outcome)")
         }
     }
 
-    private func isWritten(_ answer: Answer) -> Bool {
-        if case .written = answer.outcome { true } else { false }
+    private func isWritten(_ result: OperationResult) -> Bool {
+        if case .written = result.outcome { true } else { false }
     }
 
     @Test func whatOneNodeWritesEveryNodeReads() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         for index in 0..<40 {
-            let answer = try await put(members[index % 4].node, "key\(index)", "value\(index)")
-            #expect(isWritten(answer), "\(answer.outcome)")
+            let result = try await put(members[index % 4].node, "key\(index)", "value\(index)")
+            #expect(isWritten(result), "\(result.outcome)")
         }
         for member in members {
             for index in 0..<40 { #expect(try await get(member.node, "key\(index)") == "value\(index)") }
@@ -61,8 +61,8 @@ import Testing
             asked = members.first { $0.name == leader }?.node ?? asked
             // A conditional write is proposed only after a second replica has confirmed the key's version.
             let conditional = Operation.put(key, value: [2], expiresAt: 0, .present)
-            let (answer, path) = await asked.trace(conditional, timeoutMilliseconds: 10_000)
-            #expect(isWritten(answer))
+            let (result, path) = await asked.trace(conditional, timeoutMilliseconds: 10_000)
+            #expect(isWritten(result))
             found = path
             return found != nil
         }
@@ -73,8 +73,8 @@ import Testing
         #expect(stored.count >= 2, "a write quorum had it before it was answered")
         #expect(stored.allSatisfy { $0 > 0 && $0 <= path.chosen })
         for member in members {
-            let (answer, path) = await member.node.trace(put, timeoutMilliseconds: 10_000)
-            #expect(isWritten(answer) && (path == nil || answer.leader == member.name), "only the leader knows")
+            let (result, path) = await member.node.trace(put, timeoutMilliseconds: 10_000)
+            #expect(isWritten(result) && (path == nil || result.leader == member.name), "only the leader knows")
         }
         try await cluster.end(members)
     }
@@ -97,8 +97,8 @@ import Testing
         let members = try await cluster.startSettled()
         let value = String(repeating: "v", count: 10_000)
         for index in 0..<20 {
-            let answer = try await put(members[index % 4].node, "key\(index)", value)
-            #expect(isWritten(answer), "\(answer.outcome)")
+            let result = try await put(members[index % 4].node, "key\(index)", value)
+            #expect(isWritten(result), "\(result.outcome)")
         }
         // Each value goes to two members, though one of them may get it only once it is connected.
         for name in ["peer_sent_bytes", "peer_received_bytes"] {
@@ -131,8 +131,8 @@ import Testing
         let cluster = try TestCluster()
         for _ in 0..<5 { try await cluster.stop(try cluster.start(0)) }
         let members = try await cluster.startSettled()
-        let answer = try await put(members[0].node, "key", "value")
-        #expect(isWritten(answer), "\(answer.outcome)")
+        let result = try await put(members[0].node, "key", "value")
+        #expect(isWritten(result), "\(result.outcome)")
         try await cluster.end(members)
     }
 
@@ -141,8 +141,8 @@ import Testing
         let members = try await cluster.startSettled()
         let large = String(repeating: "x", count: 1 << 20)
         for index in 0..<9 {
-            let answer = try await put(members[index % 4].node, "large\(index)", large)
-            #expect(isWritten(answer), "\(answer.outcome)")
+            let result = try await put(members[index % 4].node, "large\(index)", large)
+            #expect(isWritten(result), "\(result.outcome)")
         }
         var seen: [String] = []
         var pages = 0
@@ -168,8 +168,8 @@ import Testing
         let gone = members.remove(at: 1)
         try await cluster.stop(gone)
         for index in 0..<40 {
-            let answer = try await put(members[index % 3].node, "key\(index)", "after")
-            #expect(isWritten(answer), "\(answer.outcome)")
+            let result = try await put(members[index % 3].node, "key\(index)", "after")
+            #expect(isWritten(result), "\(result.outcome)")
         }
         try await eventually("three live members everywhere") {
             let partitions = await cluster.controller.partitions().partitions
@@ -222,9 +222,9 @@ import Testing
             for member in members {
                 tasks.addTask {
                     for _ in 0..<10 {
-                        let answer = await member.node.execute(.increment(key, by: 1), timeoutMilliseconds: 10_000)
-                        if case .written = answer.outcome { continue }
-                        Issue.record("an increment through \(member.name) ended as \(answer.outcome)")
+                        let result = await member.node.execute(.increment(key, by: 1), timeoutMilliseconds: 10_000)
+                        if case .written = result.outcome { continue }
+                        Issue.record("an increment through \(member.name) ended as \(result.outcome)")
                     }
                 }
             }
@@ -246,13 +246,13 @@ import Testing
         try await eventually("the survivor sees that it is alone") {
             await members[0].node.status().connectedPeers == 0
         }
-        let answer = await members[0].node.execute(
+        let result = await members[0].node.execute(
             .put(try Key("key"), value: Array("new".utf8), expiresAt: 0, .none), timeoutMilliseconds: 2_000)
-        switch answer.outcome {
+        switch result.outcome {
         case .refused(.noQuorum(let reachable, let required)):
             #expect(reachable == 1)
             #expect(required == 2)
-        default: Issue.record("expected a refusal, got \(answer.outcome)")
+        default: Issue.record("expected a refusal, got \(result.outcome)")
         }
         members.append(try cluster.start(1))
         #expect(try await get(members[1].node, "key") == "old")
@@ -270,9 +270,9 @@ import Testing
         #expect(isWritten(try await put(first.node, "key", "new")))
         try await cluster.stop(second)
         try await eventually("a write is refused instead of proposed") {
-            let answer = await first.node.execute(
+            let result = await first.node.execute(
                 .put(try Key("key"), value: [], expiresAt: 0, .none), timeoutMilliseconds: 300)
-            if case .refused(.noQuorum(reachable: 1, required: 2)) = answer.outcome { return true }
+            if case .refused(.noQuorum(reachable: 1, required: 2)) = result.outcome { return true }
             return false
         }
         try await cluster.end([first])

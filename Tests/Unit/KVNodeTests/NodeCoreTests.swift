@@ -24,7 +24,7 @@ import Testing
     /// node has.
     private final class Yielding: PeerLinks {
         private struct State {
-            var answers: [CoreCommand] = []
+            var responses: [CoreCommand] = []
             var recentQuestions: Set<PartitionID> = []
             var outcomes: [UInt64: Outcome] = [:]
         }
@@ -44,8 +44,8 @@ import Testing
 
         func take() -> [CoreCommand] {
             state.withLock { state in
-                defer { state.answers = [] }
-                return state.answers
+                defer { state.responses = [] }
+                return state.responses
             }
         }
 
@@ -54,7 +54,7 @@ import Testing
                 state.withLock { $0.outcomes[id] = outcome }
             }
             for case .machine(let partition, let header, let message) in messages {
-                let answer: Message? =
+                let result: Message? =
                     switch message {
                     case .preVote: .preVoteGranted
                     case .prepare: .promised(node == NodeID(3) ? differing : PartitionDigest(), .absent)
@@ -63,8 +63,8 @@ import Testing
                     }
                 state.withLock { state in
                     if case .recentVersions = message { state.recentQuestions.insert(partition) }
-                    guard let answer else { return }
-                    state.answers.append(.peer(.received(from: node, [.machine(partition, header, answer)])))
+                    guard let result else { return }
+                    state.responses.append(.peer(.received(from: node, [.machine(partition, header, result)])))
                 }
             }
         }
@@ -85,15 +85,15 @@ import Testing
 
     private func withCore(
         links: any PeerLinks = Silence(), partitions: Int = NodeCoreTests.partitions,
-        _ body: (NodeCore, DataFolder, Events) throws -> Void
+        _ body: (NodeCore, DataDirectory, Events) throws -> Void
     ) throws {
-        let place = try TestFolder(isCreated: false)
-        let folder = try DataFolder(path: place.path, backendType: "file")
+        let place = try TestDirectory(isCreated: false)
+        let directory = try DataDirectory(path: place.path, backendType: "file")
         let backend = try FileBackend.factory.open(BackendContext(path: place.path, partitions: partitions))
         let events = Events()
         // Nothing is flushed, so all staged changes stay in the journal.
         let storage = try NodeStorage(
-            folder: folder, backend: backend, partitions: partitions,
+            directory: directory, backend: backend, partitions: partitions,
             settings: NodeStorage.Settings(
                 seed: 1, segmentBytes: Self.segmentBytes, flushDelayMilliseconds: 3_600_000),
             notify: { events.put($0) })
@@ -106,7 +106,7 @@ import Testing
                 identity: NodeIdentity(cluster: 7, node: NodeID(1), name: "worker1", incarnation: 5, boot: 1)),
             links: links, logger: Logger(label: "engine") { _ in SwiftLogNoOpLogHandler() })
         defer { storage.abandon() }
-        try body(core, folder, events)
+        try body(core, directory, events)
     }
 
     private func key(_ number: Int, of partition: PartitionID) -> Key {
@@ -247,7 +247,7 @@ import Testing
     }
 
     /// Every later message would be compared with it.
-    @Test func aFollowedWriteIsForgottenOnceItIsAnswered() throws {
+    @Test func aFollowedWriteIsForgottenOnceItIsResponded() throws {
         try withCore { core, _, events in
             let partition = PartitionID(0)
             core.replicas.step(partition, .membership(Membership(initial: [NodeID(1)])))
@@ -269,7 +269,7 @@ import Testing
 
     /// Under its old ID, a node that has wiped its data would have forgotten its promises.
     @Test func aNewIdentityIsInTheJournalBeforeWhatItWipes() throws {
-        try withCore { core, folder, events in
+        try withCore { core, directory, events in
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
                 core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
@@ -286,7 +286,7 @@ import Testing
             // Each partition was also wiped when this node joined it, before anything was put there.
             var wipes: [UInt64] = []
             _ = try JournalRecovery(
-                files: folder.journal, folder: folder.identity, segmentBytes: Self.segmentBytes, applied: 0
+                files: directory.journal, directory: directory.identity, segmentBytes: Self.segmentBytes, applied: 0
             ) { position, entry throws(StorageError) in
                 switch entry {
                 case .node(ClusterState.identityName, _): identities.append(position)

@@ -9,14 +9,15 @@ import Testing
 /// The cluster map as a node stores it.
 @Suite struct SavedMapTests {
     @Test(arguments: [1, 64, 16_384]) func `a map of any size is kept, replaced and forgotten`(partitions: Int) throws {
-        let folder = FileManager.default.temporaryDirectory.appending(path: "kv-map-\(UUID().uuidString)")
+        let directory = FileManager.default.temporaryDirectory.appending(path: "kv-map-\(UUID().uuidString)")
         try FileManager.default.createDirectory(
-            at: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-        defer { try? FileManager.default.removeItem(at: folder) }
+            at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        defer { try? FileManager.default.removeItem(at: directory) }
         let backend = try MemoryBackend.factory.open(
-            BackendContext(path: folder.path, partitions: partitions, options: ["allow_volatile": .boolean(true)]))
+            BackendContext(path: directory.path, partitions: partitions, options: ["allow_volatile": .boolean(true)]))
         let storage = try NodeStorage(
-            folder: DataFolder(path: folder.path, backendType: "memory"), backend: backend, partitions: partitions,
+            directory: DataDirectory(path: directory.path, backendType: "memory"), backend: backend,
+            partitions: partitions,
             settings: NodeStorage.Settings(seed: 1), notify: { _ in })
         #expect(try storage.savedMap(partitions: partitions) == nil)
         for epoch in 1...3 as ClosedRange<UInt64> {

@@ -15,15 +15,15 @@ import Testing
     private func put(_ node: Node, _ key: String, _ value: String) async throws {
         // Every attempt writes the same value, so an unknown outcome can be repeated.
         try await eventually("\(key) is written") {
-            let answer = await node.execute(
+            let result = await node.execute(
                 .put(try Key(key), value: Array(value.utf8), expiresAt: 0, .none), timeoutMilliseconds: 30_000)
-            if case .written = answer.outcome { return true }
-            throw TestFailure(what: "a put, got \(answer.outcome)")
+            if case .written = result.outcome { return true }
+            throw TestFailure(what: "a put, got \(result.outcome)")
         }
     }
 
     private func file(_ cluster: TestCluster, _ member: TestCluster.Member, _ key: String) -> URL {
-        cluster.folder.appending(path: member.name).appending(path: key)
+        cluster.directory.appending(path: member.name).appending(path: key)
     }
 
     private func content(_ url: URL) -> String? {
@@ -69,14 +69,14 @@ import Testing
                 }
             }
         }
-        var damaged: [(member: TestCluster.Member, url: URL)] = []
+        var corrupt: [(member: TestCluster.Member, url: URL)] = []
         for index in 0..<12 {
             let member = try await member(of: "key\(index)", leads: onLeader, among: members)
             let url = file(cluster, member, "key\(index)")
             try flip(url)
-            damaged.append((member, url))
+            corrupt.append((member, url))
         }
-        for (member, url) in damaged {
+        for (member, url) in corrupt {
             try await eventually("\(url.lastPathComponent) is whole again on \(member.name)") {
                 content(url) == Self.text
             }
@@ -94,10 +94,10 @@ import Testing
         #expect(found >= 1 && found <= 12)
         #expect(replaced >= found)
         for index in 0..<12 {
-            let answer = await members[index % 3].node.execute(
+            let result = await members[index % 3].node.execute(
                 .get(try Key("key\(index)")), timeoutMilliseconds: 10_000)
-            guard case .value(let record) = answer.outcome else {
-                throw TestFailure(what: "a read, got \(answer.outcome)")
+            guard case .value(let record) = result.outcome else {
+                throw TestFailure(what: "a read, got \(result.outcome)")
             }
             #expect(record.value == Array(Self.text.utf8))
         }
@@ -105,7 +105,7 @@ import Testing
     }
 
     /// There is no scrub here, so a listing is the first to find the corruption, as it reads the values.
-    @Test func `a listing does not leave out what is damaged`() async throws {
+    @Test func `a listing does not leave out what is corrupt`() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
         for index in 0..<6 { try await put(members[index % 3].node, "key\(index)", Self.text) }
@@ -124,8 +124,8 @@ import Testing
             try await eventually("\(leader.name) reads from its backend") {
                 await leader.node.core.report()?.overlayBytes == 0
             }
-            let damaged = file(cluster, leader, "key3")
-            if content(damaged) == Self.text { try flip(damaged) }
+            let corrupt = file(cluster, leader, "key3")
+            if content(corrupt) == Self.text { try flip(corrupt) }
             let request = ListRequest(prefix: [], after: nil, limit: 100, values: true, localOnly: false)
             try await eventually("a page is whole again") {
                 let page = await members[1].node.list(request)
@@ -133,7 +133,7 @@ import Testing
                 return page.entries.count == 6 && page.incomplete.isEmpty
             }
             guard try await member(of: "key3", leads: true, among: members).name == leader.name else { return false }
-            try await eventually("the record is whole again") { content(damaged) == Self.text }
+            try await eventually("the record is whole again") { content(corrupt) == Self.text }
             return true
         }
         try await cluster.end(members)
@@ -161,21 +161,21 @@ import Testing
     // MARK: One partition's store
 
     private struct Fixture {
-        let folder: URL
+        let directory: URL
         let backend: any StorageBackend
         let storage: NodeStorage
         let partition: PartitionID
         let keys: [Key]
 
         init() throws {
-            folder = FileManager.default.temporaryDirectory.appending(path: "kv-scrub-tests-\(UUID().uuidString)")
-            let dataFolder = try DataFolder(path: folder.path, backendType: "file")
-            backend = try FileBackend.factory.open(BackendContext(path: folder.path, partitions: 1))
+            directory = FileManager.default.temporaryDirectory.appending(path: "kv-scrub-tests-\(UUID().uuidString)")
+            let dataDirectory = try DataDirectory(path: directory.path, backendType: "file")
+            backend = try FileBackend.factory.open(BackendContext(path: directory.path, partitions: 1))
             partition = PartitionID(0)
             keys = try (0..<20).map { try Key("key\($0)") }
             try backend.apply(keys.map { .put(PartitionID(0), $0, Fixture.record($0, 5)) })
             storage = try NodeStorage(
-                folder: dataFolder, backend: backend, partitions: 1,
+                directory: dataDirectory, backend: backend, partitions: 1,
                 settings: NodeStorage.Settings(seed: 7, segmentBytes: 1 << 20), notify: { _ in })
         }
 
@@ -187,30 +187,30 @@ import Testing
 
         func end() throws {
             try storage.stop()
-            try FileManager.default.removeItem(at: folder)
+            try FileManager.default.removeItem(at: directory)
         }
     }
 
     @Test(arguments: [5, 6] as [UInt64])
-    func `what was found damaged counts as unknown until it is replaced`(sequence: UInt64) throws {
+    func `what was found corrupt counts as unknown until it is replaced`(sequence: UInt64) throws {
         let fixture = try Fixture()
         var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
         let key = fixture.keys[3]
         let before = store.digest
-        try flip(fixture.folder.appending(path: "key3"))
-        let isNew = [store.damaged.insert(key), store.damaged.insert(key)]
+        try flip(fixture.directory.appending(path: "key3"))
+        let isNew = [store.corrupt.insert(key), store.corrupt.insert(key)]
         #expect(isNew == [true, false])
-        guard case .damaged = store.version(of: key), case .damaged = store.record(of: key) else {
+        guard case .corrupt = store.version(of: key), case .corrupt = store.record(of: key) else {
             throw TestFailure(what: "a damaged record without a version")
         }
         let bucket: UInt64 = 1 << UInt64(PartitionDigest.bucket(of: key))
         #expect(store.digest.differing(from: before) == bucket)
         let page = store.walked(try #require(store.versions(after: nil, through: nil, limit: 100).value), after: nil)
         #expect(page.entries.filter { $0.version == .zero }.map(\.key) == [key])
-        store.put(key, Fixture.record(key, sequence), replacing: .damaged)
+        store.put(key, Fixture.record(key, sequence), replacing: .corrupt)
         #expect(store.record(of: key).value == Fixture.record(key, sequence))
-        #expect(store.damaged.keys.isEmpty)
-        #expect(store.replacedDamaged == 1)
+        #expect(store.corrupt.keys.isEmpty)
+        #expect(store.replacedCorrupt == 1)
         var expected = before
         expected.update(
             key, from: Fixture.record(key, 5).version, to: Fixture.record(key, sequence).version, seed: 7)
@@ -228,7 +228,7 @@ import Testing
         try fixture.end()
     }
 
-    @Test func `a damaged header is no reason to keep what is older than it says`() throws {
+    @Test func `a corrupt header is no reason to keep what is older than it says`() throws {
         let fixture = try Fixture()
         let key = fixture.keys[4]
         // The header now names a version that never existed; only the checksum can reveal that.
@@ -238,8 +238,8 @@ import Testing
         try fixture.backend.apply([.put(fixture.partition, key, wrong)])
         var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
         let before = store.digest
-        _ = store.damaged.insert(key)
-        store.put(key, Fixture.record(key, 5), replacing: .damaged)
+        _ = store.corrupt.insert(key)
+        store.put(key, Fixture.record(key, 5), replacing: .corrupt)
         #expect(store.digest != before, "the replaced version is unknown, so the replica has to be rebuilt")
         #expect(store.record(of: key).value == Fixture.record(key, 5))
         try fixture.end()

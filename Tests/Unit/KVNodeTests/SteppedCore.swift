@@ -28,7 +28,7 @@ final class SteppedCore {
 
     let core: NodeCore
     let storage: NodeStorage
-    private let place: TestFolder
+    private let place: TestDirectory
     private let shared = Shared()
     private let disk = ReportingDisk()
 
@@ -36,14 +36,14 @@ final class SteppedCore {
         level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
         storedPartitions: Int = 1, wrapping wrap: (any StorageBackend) -> any StorageBackend = { $0 }
     ) throws {
-        place = try TestFolder(isCreated: false)
+        place = try TestDirectory(isCreated: false)
         let clock = NodeClock(
             monotonicNanoseconds: { [shared] in
                 shared.milliseconds.add(shared.step.load(ordering: .relaxed), ordering: .relaxed).newValue * 1_000_000
             },
             wallMilliseconds: { 1_700_000_000_000 })
         storage = try NodeStorage(
-            folder: try DataFolder(path: place.path, backendType: "file", disk: disk, newIdentity: 1),
+            directory: try DataDirectory(path: place.path, backendType: "file", disk: disk, newIdentity: 1),
             backend: wrap(try FileBackend.factory.open(BackendContext(path: place.path, partitions: storedPartitions))),
             partitions: storedPartitions,
             settings: NodeStorage.Settings(seed: 1, segmentBytes: 256 << 10, overlayLimitBytes: overlayBytes),
@@ -103,19 +103,19 @@ final class SteppedCore {
 
     /// The disk has 16 MiB, so its ballast has 1 MiB.
     func setFreeBytes(_ bytes: UInt64) {
-        disk.report(DiskRoom(total: 16 << 20, bytes: bytes, files: 100))
+        disk.report(DiskSpace(total: 16 << 20, bytes: bytes, files: 100))
         storage.measureFreeSpace()
     }
 
     /// Changes the free space without the node noticing.
-    func fillUnnoticed() { disk.report(DiskRoom(total: 16 << 20, bytes: 0, files: 100)) }
+    func fillUnnoticed() { disk.report(DiskSpace(total: 16 << 20, bytes: 0, files: 100)) }
 
     /// Returns a function that gives the outcome, once there is one.
     func begin(_ operation: KVReplication.Operation, timeout: UInt64 = 500) -> () -> Outcome? {
         let result = Result()
         core.operations.begin(
             Self.partition, operation, deadline: core.context.now + timeout,
-            from: .client { answer in result.outcome.withLock { $0 = answer.outcome } })
+            from: .client { response in result.outcome.withLock { $0 = response.outcome } })
         return { result.outcome.withLock { $0 } }
     }
 

@@ -41,13 +41,13 @@ import Testing
         let node = try SteppedCore(level: level)
         // A new leader keeps a change log for the watchers that it may have inherited.
         node.run(for: 3_500)
-        let before = node.storage.journal.figures.syncs
+        let before = node.storage.journal.metrics.syncs
         for _ in 0..<10 {
             let outcome = node.begin(.all(.put("{t}a", bytes: 1), .put("{t}b", bytes: 1)))
             for _ in 0..<3 { node.skip(0) }
             #expect(outcome()?.isApplied == true)
         }
-        #expect(node.storage.journal.figures.syncs - before == syncs)
+        #expect(node.storage.journal.metrics.syncs - before == syncs)
         node.run()
         #expect(node.storage.durable == node.storage.appended)
     }

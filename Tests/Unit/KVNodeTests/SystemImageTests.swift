@@ -10,14 +10,14 @@ import Testing
     private let key = SystemImage.keys[0]
 
     private func withStorage(_ body: (NodeStorage) throws -> Void) throws {
-        let folder = FileManager.default.temporaryDirectory.appending(path: "kv-system-\(UUID().uuidString)")
+        let directory = FileManager.default.temporaryDirectory.appending(path: "kv-system-\(UUID().uuidString)")
         try FileManager.default.createDirectory(
-            at: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-        defer { try? FileManager.default.removeItem(at: folder) }
+            at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        defer { try? FileManager.default.removeItem(at: directory) }
         let backend = try MemoryBackend.factory.open(
-            BackendContext(path: folder.path, partitions: 1, options: ["allow_volatile": .boolean(true)]))
+            BackendContext(path: directory.path, partitions: 1, options: ["allow_volatile": .boolean(true)]))
         let storage = try NodeStorage(
-            folder: DataFolder(path: folder.path, backendType: "memory"), backend: backend, partitions: 1,
+            directory: DataDirectory(path: directory.path, backendType: "memory"), backend: backend, partitions: 1,
             settings: NodeStorage.Settings(seed: 1), notify: { _ in })
         try body(storage)
         try storage.stop()

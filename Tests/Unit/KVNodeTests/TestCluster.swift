@@ -25,7 +25,7 @@ final class TestCluster: Sendable {
 
     static let partitions = 8
 
-    let folder: URL
+    let directory: URL
     let controller: Controller
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
     private let controllerTask: Task<Void, Never>
@@ -49,12 +49,12 @@ final class TestCluster: Sendable {
         self.cuts = cuts
         self.electionTimeout = electionTimeout
         self.scrubBytesPerSecond = scrubBytesPerSecond
-        folder = FileManager.default.temporaryDirectory.appending(path: "kv-node-tests-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        directory = FileManager.default.temporaryDirectory.appending(path: "kv-node-tests-\(UUID().uuidString)")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         self.policy = policy
         let backend = try MemoryBackend.factory.open(
             BackendContext(
-                path: folder.path, partitions: Self.partitions, options: ["allow_volatile": .boolean(true)]))
+                path: directory.path, partitions: Self.partitions, options: ["allow_volatile": .boolean(true)]))
         let names = (1...nodes).map { "worker\($0)" }
         controller = try Controller(
             settings: ControllerSettings(
@@ -70,8 +70,8 @@ final class TestCluster: Sendable {
     /// - Parameter wrap: wraps the node's backend.
     func start(_ index: Int, wrap: (any StorageBackend) -> any StorageBackend = { $0 }) throws -> Member {
         let name = "worker\(index + 1)"
-        let path = folder.appending(path: name).path
-        let dataFolder = try DataFolder(path: path, backendType: "file")
+        let path = directory.appending(path: name).path
+        let dataDirectory = try DataDirectory(path: path, backendType: "file")
         let backend = wrap(try FileBackend.factory.open(BackendContext(path: path, partitions: Self.partitions)))
         var machine = MachineSettings()
         machine.beacon = 50
@@ -84,7 +84,7 @@ final class TestCluster: Sendable {
         let port = ports[index]
         let logger = Logger(label: name) { _ in SwiftLogNoOpLogHandler() }
         let node = try Node(
-            settings: settings, folder: dataFolder, backend: backend,
+            settings: settings, directory: dataDirectory, backend: backend,
             storageSettings: NodeStorage.Settings(
                 seed: settings.digestSeed, segmentBytes: 1 << 20, scrubBytesPerSecond: scrubBytesPerSecond,
                 scrubPassMilliseconds: 100),
@@ -139,7 +139,7 @@ final class TestCluster: Sendable {
         controllerTask.cancel()
         await controllerTask.value
         try await group.shutdownGracefully()
-        try FileManager.default.removeItem(at: folder)
+        try FileManager.default.removeItem(at: directory)
     }
 
     private static func freePorts(_ count: Int) throws -> [Int] {

@@ -33,13 +33,13 @@ private struct NoLinks: PeerLinks {
 }
 
 @Test(arguments: [false, true]) func keyThatOnlyAScanFindsQuarantinesItsReplica(isPurged: Bool) async throws {
-    let (folder, partition, key) = (try TestFolder(), PartitionID(0), try Key("hidden"))
+    let (directory, partition, key) = (try TestDirectory(), PartitionID(0), try Key("hidden"))
     let backend = MisdirectingBackend(
         try MemoryBackend.factory.open(
-            BackendContext(path: folder.path, partitions: 1, options: ["allow_volatile": .boolean(true)])))
+            BackendContext(path: directory.path, partitions: 1, options: ["allow_volatile": .boolean(true)])))
     let mailbox = Mailbox()
     let storage = try NodeStorage(
-        folder: DataFolder(path: folder.path, backendType: "memory"), backend: backend, partitions: 1,
+        directory: DataDirectory(path: directory.path, backendType: "memory"), backend: backend, partitions: 1,
         settings: NodeStorage.Settings(seed: 1, segmentBytes: 1 << 20), notify: { _ = mailbox.put(.storage($0)) })
     let core = NodeCore(
         settings: NodeSettings(
@@ -61,6 +61,6 @@ private struct NoLinks: PeerLinks {
     #expect(scrubber.step(now: 0) == .worked)
     if isPurged { storage.purge(partition, key, replacing: version) }
     mailbox.take(core.turn)
-    #expect(core.auditor.quarantined == (isPurged ? [] : [partition]))
+    #expect(core.integrityChecker.quarantined == (isPurged ? [] : [partition]))
     try storage.stop()
 }

@@ -48,7 +48,7 @@ final class WatchWorld: WatchRoutes {
     private(set) var polls = 0
     private(set) var delivered = 0
     private var logs: [[ChosenChange]]
-    private var nodes = [Watches(), Watches(), Watches()]
+    private var nodes = [WatchPollQueue(), WatchPollQueue(), WatchPollQueue()]
     private let replies = Replies()
     private var inFlight: [(at: UInt64, poll: WatchPoll, reply: PeerReply?)] = []
     private var lastID = 0
@@ -123,7 +123,7 @@ final class WatchWorld: WatchRoutes {
         for poll in work.polls {
             polls += 1
             nodes[Int(poll.node.rawValue)].add(
-                WaitingWatch(
+                PendingWatchPoll(
                     partitions: poll.partitions, prefix: poll.scope.prefix, values: true, askedAt: now,
                     deadline: now + UInt64(poll.waitMilliseconds)
                 ) { [replies] reply in replies.all.locked { $0.append((poll, reply)) } })

@@ -22,7 +22,7 @@ import Testing
         let heard = Mutex(Heard())
         let offers = Atomic(0)
 
-        func take(_ news: WatchNews) {
+        func take(_ news: WatchReport) {
             heard.withLock { heard in
                 heard.changes += news.changes
                 heard.resets += news.isReset ? 1 : 0
@@ -62,9 +62,9 @@ import Testing
         let key = try Key(key)
         let operation =
             value.map { Operation.put(key, value: Array($0.utf8), expiresAt: 0, .none) } ?? .delete(key, .none)
-        let answer = await node.execute(operation, timeoutMilliseconds: 10_000)
-        guard case .written = answer.outcome else {
-            throw TestFailure(what: "a write of \(key), got \(answer.outcome)")
+        let result = await node.execute(operation, timeoutMilliseconds: 10_000)
+        guard case .written = result.outcome else {
+            throw TestFailure(what: "a write of \(key), got \(result.outcome)")
         }
     }
 
@@ -159,8 +159,8 @@ import Testing
         for index in 0..<10 {
             let put = Operation.put(
                 try Key("key\(index)"), value: [1], expiresAt: index == 9 ? end + 3_600_000 : end, .none)
-            let answer = await members[index % 4].node.execute(put, timeoutMilliseconds: 10_000)
-            guard case .written = answer.outcome else { throw TestFailure(what: "a write, got \(answer.outcome)") }
+            let result = await members[index % 4].node.execute(put, timeoutMilliseconds: 10_000)
+            guard case .written = result.outcome else { throw TestFailure(what: "a write, got \(result.outcome)") }
         }
         try await eventually("nine are deleted") {
             listener.heard.withLock { $0.changes.count { $0.record.isTombstone && $0.record.expiresAt == end } } == 9

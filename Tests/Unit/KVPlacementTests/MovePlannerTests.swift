@@ -68,8 +68,8 @@ import Testing
             #expect(receives <= 2 && sends <= 2)
         }
         #expect(!repairs.isEmpty)
-        let damaged = partitions.count { $0.contains(NodeID(1)) }
-        #expect(repairs.count + planner.waiting == damaged)
+        let corrupt = partitions.count { $0.contains(NodeID(1)) }
+        #expect(repairs.count + planner.waiting == corrupt)
     }
 
     @Test func movesUnderWayCountAfterARestart() throws {

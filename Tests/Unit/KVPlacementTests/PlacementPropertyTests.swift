@@ -49,7 +49,7 @@ import Testing
     }
 
     /// Whether moving a replica from the first node to the second improves the balance of both, by their weights.
-    private func evensOut(_ counts: [Int], _ nodes: [PlacementNode], _ old: Int, _ new: Int) -> Bool {
+    private func improvesBalance(_ counts: [Int], _ nodes: [PlacementNode], _ old: Int, _ new: Int) -> Bool {
         (2 * counts[new] + 1) * nodes[old].weight < (2 * counts[old] - 1) * nodes[new].weight
     }
 
@@ -78,7 +78,7 @@ import Testing
         let staying = it.nodes.indices.filter { it.nodes[$0].keeps }
         if seed % 2 == 1 { #expect(spread(staying.map { load[$0] }) <= 1) }
         for old in staying {
-            for new in staying where evensOut(load, it.nodes, old, new) {
+            for new in staying where improvesBalance(load, it.nodes, old, new) {
                 let couldMove = after.contains {
                     $0.contains(it.nodes[old].id) && !$0.contains(it.nodes[new].id)
                 }
@@ -109,7 +109,7 @@ import Testing
         let staying = it.nodes.indices.filter { it.nodes[$0].keeps }
         if seed % 2 == 1 { return #expect(spread(staying.map { leads[$0] }) <= 1) }
         for old in staying {
-            for new in staying where evensOut(leads, it.nodes, old, new) {
+            for new in staying where improvesBalance(leads, it.nodes, old, new) {
                 let couldSwap = after.contains { $0.first == it.nodes[old].id && $0.contains(it.nodes[new].id) }
                 #expect(!couldSwap)
             }

@@ -15,11 +15,11 @@ import Testing
             }, partitions: [membership])
     }
 
-    private func witness(_ number: UInt32, _ membership: Membership, isPutBack: Bool = false)
+    private func witness(_ number: UInt32, _ membership: Membership, isRestored: Bool = false)
         -> RecoveryPlan.Witness
     {
         RecoveryPlan.Witness(
-            node: PlacementNode(id: NodeID(number)), isPutBack: isPutBack,
+            node: PlacementNode(id: NodeID(number)), isRestored: isRestored,
             holdings: Holdings(
                 fence: Self.epoch, map: nil,
                 partitions: [
@@ -33,7 +33,7 @@ import Testing
         return (plan, try #require(plan.partitions.first))
     }
 
-    @Test func membersStayAndAllThatAnsweredAreHeard() throws {
+    @Test func membersStayAndAllThatRespondedAreHeard() throws {
         let membership = Membership(initial: [NodeID(2), NodeID(1), NodeID(3)])
         let (plan, next) = try plan(map(membership), [witness(1, membership), witness(2, membership)])
         #expect(plan.incomplete.isEmpty && plan.absent.isEmpty)
@@ -49,13 +49,13 @@ import Testing
         let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
         let (plan, next) = try plan(
             map(membership),
-            [witness(1, membership), witness(2, membership), witness(3, membership, isPutBack: true)])
+            [witness(1, membership), witness(2, membership), witness(3, membership, isRestored: true)])
         #expect(plan.incomplete.isEmpty)
         #expect(next.previous == [NodeID(1), NodeID(2)])
         #expect(next.joinEpoch(of: NodeID(3)) == Self.epoch, "it drops what it has and is given the rest")
     }
 
-    @Test func inTheMiddleOfAMoveBothSetsMustAnswer() throws {
+    @Test func inTheMiddleOfAMoveBothSetsMustResponse() throws {
         let membership = try #require(
             Membership(initial: [NodeID(1), NodeID(2), NodeID(3)]).moving(to: [NodeID(1), NodeID(4), NodeID(5)]))
         let all = (1...5 as ClosedRange<UInt32>).map { witness($0, membership) }
@@ -76,7 +76,7 @@ import Testing
 
     @Test func withAWriteQuorumOfAllOneIntactReplicaSuffices() throws {
         let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)], quorum: Quorum(write: 3, read: 1))
-        let restored = witness(2, membership, isPutBack: true)
+        let restored = witness(2, membership, isRestored: true)
         let (plan, next) = try plan(map(membership), [witness(1, membership), restored, witness(4, .none)])
         #expect(plan.incomplete.isEmpty && plan.withoutQuorum == [0] && plan.absent == [NodeID(2), NodeID(3)])
         #expect(next.members == [NodeID(1), NodeID(2), NodeID(4)] && next.previous == [NodeID(1), NodeID(2)])
@@ -87,7 +87,7 @@ import Testing
         let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)], quorum: Quorum(write: 3, read: 1))
         var corrupt = witness(1, membership)
         corrupt.holdings.partitions[0].isQuarantined = true
-        for survivor in [corrupt, witness(1, membership, isPutBack: true)] {
+        for survivor in [corrupt, witness(1, membership, isRestored: true)] {
             #expect(try plan(map(membership), [survivor]).0.incomplete == [0])
         }
         let evicted = try #require(membership.moving(to: [NodeID(2), NodeID(3)])).finishingMove()
@@ -105,7 +105,7 @@ import Testing
 
     @Test func ofMixedCopiesNobodyDropsAnything() throws {
         let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
-        let copies = [witness(1, membership, isPutBack: true), witness(5, .none, isPutBack: true)]
+        let copies = [witness(1, membership, isRestored: true), witness(5, .none, isRestored: true)]
         let (plan, next) = try plan(map(membership), copies)
         #expect(plan.incomplete == [0] && plan.absent == [NodeID(2), NodeID(3)])
         #expect(next.members == [NodeID(1), NodeID(5)] && next.previous == [NodeID(1), NodeID(5)])

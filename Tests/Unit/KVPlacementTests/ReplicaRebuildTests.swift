@@ -23,7 +23,7 @@ import Testing
     @Test func `a corrupt replica leaves and joins again without a smaller membership in between`() throws {
         let leaving = try #require(next(whole, corrupt: [1]))
         #expect(leaving.members.map(\.rawValue) == [2, 3] && leaving.previous == whole.members)
-        #expect(next(leaving, corrupt: [1], lagging: [2]) == nil, "the leader has not passed its audit")
+        #expect(next(leaving, corrupt: [1], lagging: [2]) == nil, "the leader has not passed its integrity check")
         let joining = try #require(next(leaving, corrupt: [1]))
         #expect(joining.members.map(\.rawValue) == [2, 3, 1] && joining.previous == leaving.members)
         #expect(joining.joinEpoch(of: NodeID(1)) == joining.epoch)

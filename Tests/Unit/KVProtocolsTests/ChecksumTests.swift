@@ -34,7 +34,7 @@ import Testing
                     crc.update(UnsafeRawBufferPointer(rebasing: $0[start..<start + length]))
                 }
                 #expect(crc.value == ChecksumTests.reference(bytes), "\(length) bytes from \(start)")
-                for (way, function) in [("tables", CRC32C.bySoftware), ("lanes", CRC32C.inLanes)] {
+                for (way, function) in [("tables", CRC32C.updateWithTables), ("lanes", CRC32C.inLanes)] {
                     let state = ChecksumTests.noise.withUnsafeBytes {
                         function(0xFFFF_FFFF, UnsafeRawBufferPointer(rebasing: $0[start..<start + length]))
                     }
@@ -74,9 +74,9 @@ import Testing
         #expect(value.withUnsafeBytes { header.verifiedRecord(of: key, value: $0) } == record)
         #expect(value.withUnsafeBytes { header.verifiedRecord(of: Key(unchecked: [1]), value: $0) } == nil)
         for place in Set([0, length / 2, length - 1]) where value.indices.contains(place) {
-            var damaged = value
-            damaged[place] ^= 0x10
-            #expect(damaged.withUnsafeBytes { header.verifiedRecord(of: key, value: $0) } == nil)
+            var corrupt = value
+            corrupt[place] ^= 0x10
+            #expect(corrupt.withUnsafeBytes { header.verifiedRecord(of: key, value: $0) } == nil)
         }
         var other = header
         other.expiresAt = 6

@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    private static func folder(_ level: Int) -> URL {
+    private static func directory(_ level: Int) -> URL {
         Repository.releases.appending(path: "level-\(level)")
     }
 
@@ -121,7 +121,7 @@ import Testing
             "killed.tar.gz", "all.kvsnap",
         ] {
             #expect(
-                FileManager.default.fileExists(atPath: Self.folder(level).appending(path: name).path),
+                FileManager.default.fileExists(atPath: Self.directory(level).appending(path: name).path),
                 "Tests/Releases/level-\(level)/\(name) is missing; Tests/Releases/README.md says how it is made")
         }
     }

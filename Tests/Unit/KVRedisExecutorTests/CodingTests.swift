@@ -21,10 +21,10 @@ import Testing
     private static var batch: ListenerMessage {
         var pop = Request(.call(Request.Call(words: "BRPOP queue 0")), database: 3, version: .resp3)
         (pop.waiter, pop.resumePosition) = (Request.Waiter(id: 9, ticket: 1 << 60, isLast: true), [1, 2])
-        let steps: [Request.Step] = [.call(Request.Call(words: "GET a")), .answered([3])]
+        let steps: [Request.Step] = [.call(Request.Call(words: "GET a")), .responded([3])]
         let requests = [
             pop, Request(.transaction(steps, watches: [Request.Watch(database: 1, key: [4], version: version)])),
-            Request(.watch([[5], []]), isWritePermitted: false), Request(.answered([6])),
+            Request(.watch([[5], []]), isWritePermitted: false), Request(.responded([6])),
             Request(.subscribe([(Topic([7], isPattern: true), 8)])),
         ]
         let batch = Batch(mode: .repeated, number: 1 << 40, sentAt: 1 << 41, valueBytes: 1 << 20, requests: requests)
@@ -67,18 +67,18 @@ import Testing
         var bytes = Self.batch.encoded
         bytes[try #require(bytes.firstIndex(of: UInt8(ascii: "B")))] = UInt8(ascii: "X")
         guard case .batch(let batch) = try ListenerMessage(decoding: bytes).body,
-            case .answered(let reply) = batch.requests[0].body
+            case .responded(let reply) = batch.requests[0].body
         else { throw MalformedBytes() }
         #expect(reply.starts(with: "-ERR unknown command 'XRPOP'".utf8))
     }
 
-    @Test func theExecutorAnswersEveryDamagedMessageOnce() {
+    @Test func theExecutorResponsesEveryCorruptMessageOnce() {
         var (random, partition) = (SplitMix64(seed: 1), FakePartition())
         var (responses, rejections) = (Array(repeating: 0, count: 1_500), 0)
         for index in responses.indices {
             var message = index % 4 == 0 ? Self.poll : Self.batch
             (message.database, message.sender) = ("test", UInt64(index % 8))
-            partition.application.receive(Self.damage(message.encoded, &random), isLocal: false) {
+            partition.application.receive(Self.corruption(message.encoded, &random), isLocal: false) {
                 responses[index] += 1
                 if $0 == .refused(.failed) { rejections += 1 }
             }
@@ -92,14 +92,14 @@ import Testing
         #expect((100...1_400).contains(rejections))
     }
 
-    @Test func damagedResponsesDecodeToSomethingStableOrAreRejected() throws {
+    @Test func corruptResponsesDecodeToSomethingStableOrAreRejected() throws {
         var (random, accepted) = (SplitMix64(seed: 2), 0)
         for _ in 0..<3_000 {
-            if let responses = try? Response.list(from: Self.damage(Self.encode(Self.responses), &random)) {
+            if let responses = try? Response.list(from: Self.corruption(Self.encode(Self.responses), &random)) {
                 accepted += 1
                 #expect(try Response.list(from: Self.encode(responses)) == responses)
             }
-            if let news = try? PollReply(decoding: Self.damage(Self.news.encoded, &random)) {
+            if let news = try? PollReply(decoding: Self.corruption(Self.news.encoded, &random)) {
                 #expect(try PollReply(decoding: news.encoded).events == news.events)
             }
         }
@@ -107,7 +107,7 @@ import Testing
     }
 
     /// Replaces a few bytes with random ones, or with the largest number.
-    private static func damage(_ original: Bytes, _ random: inout SplitMix64) -> Bytes {
+    private static func corruption(_ original: Bytes, _ random: inout SplitMix64) -> Bytes {
         var bytes = original
         for _ in 0...random.next() % 3 {
             let index = Int(random.next() % UInt64(bytes.count))

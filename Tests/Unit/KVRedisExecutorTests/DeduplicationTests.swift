@@ -24,7 +24,7 @@ import Testing
         #expect(partition.records.isEmpty)
     }
 
-    @Test func aNewLeaderAnswersFromARecordInSeveralParts() {
+    @Test func aNewLeaderResponsesFromARecordInSeveralParts() {
         let (listener, value) = (partition.addListener(valueBytes: 4_096), String(repeating: "x", count: 4_000))
         listener.run("MSET a \(value) b \(value) c \(value)")
         listener.nextFates = [.responseLost]
@@ -51,7 +51,7 @@ import Testing
         #expect(listener.run("INCR count") == ":2")
     }
 
-    @Test func aLateAttemptHasNoEffectAfterItsBatchWasAnswered() {
+    @Test func aLateAttemptHasNoEffectAfterItsBatchWasResponded() {
         let listener = partition.addListener()
         listener.nextFates = [.delayed]
         #expect(listener.run("LPOP queue") == "$-1")

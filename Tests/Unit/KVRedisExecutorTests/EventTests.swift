@@ -118,7 +118,7 @@ import Testing
         subscribe(inbox)
         second.start("PUBLISH news a")
         // The poll that would acknowledge the message goes to the next leader.
-        first.pollFate = .answered(.unknown)
+        first.pollFate = .responded(.unknown)
         partition.run()
         let deposed = partition.elect()
         first.pollFate = .delivered

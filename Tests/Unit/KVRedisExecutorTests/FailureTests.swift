@@ -11,7 +11,7 @@ import Testing
 
     @Test func aRejectedWriteIsRetriedUntilItsDeadline() {
         let listener = partition.addListener()
-        listener.fate = .answered(.refused(.electing))
+        listener.fate = .responded(.refused(.electing))
         let result = listener.start("INCR a")
         partition.run(for: FakeListener.timeout - 20)
         #expect(result.text == nil)
@@ -22,7 +22,7 @@ import Testing
 
     @Test func anOverloadedLeaderGetsNoAttemptThatWouldEndUncertain() {
         let listener = partition.addListener()
-        listener.fate = .answered(.refused(.overloaded))
+        listener.fate = .responded(.refused(.overloaded))
         let result = listener.start("INCR a")
         partition.run(for: FakeListener.timeout * 7 / 8 - 20)
         #expect(result.text == nil)
@@ -36,7 +36,7 @@ import Testing
     @Test(arguments: [.refused(.electing), .refused(.full), .unsupported] as [ApplicationReply])
     func aRejectionAfterAnUnknownOutcomeIsUncertain(reply: ApplicationReply) {
         let listener = partition.addListener()
-        (listener.nextFates, listener.fate) = ([.responseLost], .answered(reply))
+        (listener.nextFates, listener.fate) = ([.responseLost], .responded(reply))
         #expect(listener.run("INCR a") == "uncertain")
         #expect(Set(listener.batches.map(\.number)) == [1])
     }
@@ -79,14 +79,14 @@ import Testing
 
     @Test func attemptsThatFailQuicklyDoNotExtendTheTimeout() {
         let listener = partition.addListener()
-        listener.nextFates = [.responseLost, .answered(.refused(.electing)), .delayed]
+        listener.nextFates = [.responseLost, .responded(.refused(.electing)), .delayed]
         #expect(listener.run("INCR a") == ":1")
         #expect(listener.timeouts == [5_000, 5_000, 5_000, 5_000])
     }
 
     @Test func aLowClusterLevelFailsImmediately() {
         let listener = partition.addListener()
-        listener.fate = .answered(.unsupported)
+        listener.fate = .responded(.unsupported)
         #expect(listener.run("SET a 1") == "unsupported")
         #expect(listener.batches.count == 1)
     }

@@ -11,7 +11,7 @@ final class FakeListener: ClientHost {
         case responseLost
         /// The outcome is unknown, and the message waits in `delayed`.
         case delayed
-        case answered(ApplicationReply)
+        case responded(ApplicationReply)
         /// The leader vanishes before it has run the batch, or after.
         case leaderLost
         case leaderLostAfterCommit
@@ -121,7 +121,7 @@ final class FakeListener: ClientHost {
         switch fate {
         case .delivered: partition.application.receive(message, isLocal: false, reply: finish)
         case .responseLost: partition.application.receive(message, isLocal: false) { _ in finish(.unknown) }
-        case .answered(let reply): finish(reply)
+        case .responded(let reply): finish(reply)
         case .stuck: stuckCalls.append(finish)
         case .leaderLost:
             stuckCalls.append(finish)

@@ -114,7 +114,7 @@ import Testing
         #expect(listener.run("LLEN list") == ":480")
     }
 
-    @Test func aResentBatchGetsADefiniteAnswer() {
+    @Test func aResentBatchGetsADefiniteResponse() {
         (partition.isFull, partition.acceptsReclaimNotes, partition.takesRemovals) = (true, true, true)
         // The first response, and that of the first resend.
         listener.nextFates = [.responseLost, .responseLost]

@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func queuedReadsFailWithoutALeader() {
-        first.fate = .answered(.refused(.electing))
+        first.fate = .responded(.refused(.electing))
         #expect(first.run("GET a") == "unavailable")
     }
 

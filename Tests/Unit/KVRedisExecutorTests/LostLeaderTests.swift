@@ -16,7 +16,7 @@ import Testing
 
     @Test(arguments: [("LRANGE list 0 0", "*1 $1 a"), ("LREM list 0 a", ":1")])
     func oneFailoverAndManyTransfersAreInvisible(command: String, reply: String) {
-        listener.nextFates = [.answered(.unknown), .leaderLost, .answered(.unknown), .answered(.unknown)]
+        listener.nextFates = [.responded(.unknown), .leaderLost, .responded(.unknown), .responded(.unknown)]
         #expect(listener.run(command) == reply)
     }
 

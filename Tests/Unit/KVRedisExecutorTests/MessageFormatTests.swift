@@ -40,14 +40,14 @@ import Testing
         let watches = [
             Request.Watch(database: 4, key: [5], version: version), Request.Watch(database: 0, key: [], version: nil),
         ]
-        let request = Request(.transaction([.call(Request.Call(words: "GET a")), .answered([9])], watches: watches))
+        let request = Request(.transaction([.call(Request.Call(words: "GET a")), .responded([9])], watches: watches))
         let steps: Bytes = [2, 1, 2, 3, 0x47, 0x45, 0x54, 1, 0x61, 0, 1, 9]
         let watched: Bytes = [2, 4, 1, 5, 1, 0xAC, 2, 6, 7, 0, 0, 0]
         try check(batch([request]), is: [Self.batchStart, [1], [0, 2, 1, 0, 0, 2], steps, watched])
     }
 
     @Test func `the other requests have fixed tags`() throws {
-        var blank = Request(.answered([6]))
+        var blank = Request(.responded([6]))
         blank.waiter = Request.Waiter(id: 9, ticket: nil)
         let requests = [
             blank, Request(.watch([[5], []]), isWritePermitted: false),
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test func `a batch ends with the indexes of the requests that have lost a leader`() throws {
-        var requests = Array(repeating: Request(.answered([])), count: 3)
+        var requests = Array(repeating: Request(.responded([])), count: 3)
         for index in [0, 2] { requests[index].hasLostLeader = true }
         let blank: Bytes = [0, 2, 1, 0, 0, 0, 0]
         try check(batch(requests), is: [Self.batchStart, [3], blank, blank, blank, [0, 2]])

@@ -58,7 +58,7 @@ import Testing
     private func handOver(lateBy milliseconds: UInt64 = 100) {
         partition.end = LeadershipEnd(ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1)
         partition.run(for: 1_000) { [partition] in !partition.application.delaysHandOver }
-        subscriber.pollFate = .answered(.refused(.electing))
+        subscriber.pollFate = .responded(.refused(.electing))
         partition.failOver()
         writer.run("SET b 1")
         partition.run(for: milliseconds)
@@ -180,7 +180,7 @@ import Testing
 
     @Test func aSubscriptionThatDoesNotReachTheLeaderDisconnects() {
         let topic = Topic(Array("__keyevent@0__:set".utf8), isPattern: false)
-        subscriber.fate = .answered(.refused(.electing))
+        subscriber.fate = .responded(.refused(.electing))
         subscriber.client.subscriptions.add(inbox, to: topic)
         subscriber.client.announce([topic])
         #expect(received(within: 2 * FakeListener.timeout) == ["disconnected"])
@@ -214,7 +214,7 @@ import Testing
         listeners.receive(Poll(session: 0, received: 0, address: ""), from: 1, isLocal: true, now: 0) {
             if case .response(let bytes) = $0 { response = bytes }
         }
-        listeners.answerPolls(of: partition)
+        listeners.responsePolls(of: partition)
         #expect(try PollReply(decoding: response).events == (hasGap ? [.gap] : []))
     }
 

@@ -51,7 +51,7 @@ import Testing
         #expect(result.text == ":9000" && partition.now > 1_000 + 4 * FakeListener.timeout)
     }
 
-    @Test func anAbandonedUploadMakesRoomAndAReadYieldsToAWrite() {
+    @Test func anAbandonedUploadMakesSpaceAndAReadYieldsToAWrite() {
         func add(from sender: UInt64, isRead: Bool, to upload: inout Upload) -> Bool {
             let part = MessagePart(upload: 1, isRead: isRead, index: 0, isLast: false, bytes: [1])
             if case .incomplete = upload.add(part, from: sender, now: 0) { return true }

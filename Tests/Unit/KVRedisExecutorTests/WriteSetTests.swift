@@ -454,13 +454,13 @@ import Testing
     @Test func aResentRequestWithoutEffectGetsItsLongReply() {
         partition.store(Bytes(repeating: 49, count: 1 << 20), at: FakePartition.key("long"))
         let steps: [Request.Step] = ["DEL absent", "GET long"].map { .call(Request.Call(words: $0)) }
-        var isAnswered = false
+        var isResponded = false
         listener.nextFates = [.timedOut, .delivered, .stuck]
         _ = listener.client.submit([Request(.transaction(steps, watches: []))]) {
-            if case .responses(let responses) = $0 { isAnswered = responses[0].bytes > 1 << 20 }
+            if case .responses(let responses) = $0 { isResponded = responses[0].bytes > 1 << 20 }
         }
         partition.run()
-        #expect(isAnswered)
+        #expect(isResponded)
     }
 
     @Test func listenersKeepTheirLeaderDuringALongRequest() {

@@ -21,7 +21,7 @@ import Testing
             guard !calls.isEmpty else { return requests }
             for call in calls {
                 requests += call.requests
-                call.answer("+OK\r\n")
+                call.respond("+OK\r\n")
             }
         }
     }
@@ -127,7 +127,7 @@ import Testing
     @Test func `subscription changes stay in the backlog while they are retried`() throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
-        func answerPoll() {
+        func responsePoll() {
             fixture.run(for: 5)
             let polls = fixture.node.take(polls: true)
             #expect(!polls.isEmpty)
@@ -135,7 +135,7 @@ import Testing
             for call in polls { call.completion(.response(news.encoded)) }
             fixture.run(for: 5)
         }
-        answerPoll()
+        responsePoll()
         let padding = String(repeating: "c", count: 1_000)
         try sendAndClose(Self.command(["SUBSCRIBE"] + (0..<31_000).map { "\($0)\(padding)" }), fixture)
         let channel = try fixture.connect(as: "reader")
@@ -144,7 +144,7 @@ import Testing
                 for call in fixture.node.take(polls: false) { call.completion(.refused(.overloaded)) }
                 fixture.run(for: 500)
             }
-            answerPoll()
+            responsePoll()
             try fixture.send("SUBSCRIBE news\r\n", to: channel)
             fixture.run(for: 30_500)
             #expect(try fixture.send("", to: channel).hasPrefix("-ERR more than 33554432 bytes"))

@@ -21,7 +21,7 @@ import Testing
             #expect(
                 call.requests.flatMap(\.calls).map { $0.arguments.map(\.text).joined(separator: " ") } == [expected])
             #expect(call.requests[0].mayWrite == expected.hasPrefix("config|set"))
-            call.answer("+OK\r\n")
+            call.respond("+OK\r\n")
             fixture.run(for: 10)
         }
     }

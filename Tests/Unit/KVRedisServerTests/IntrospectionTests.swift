@@ -9,7 +9,7 @@ import Testing
     {
         try fixture.send(command + "\r\n", to: channel)
         fixture.run(for: time)
-        for call in fixture.node.take(polls: false) { call.answer("+OK\r\n") }
+        for call in fixture.node.take(polls: false) { call.respond("+OK\r\n") }
         try fixture.send("", to: channel)
     }
 

@@ -26,7 +26,7 @@ final class ListenerFixture {
                 if case .batch(let batch)? = try? ListenerMessage(decoding: message).body { batch.requests } else { [] }
             }
 
-            func answer(_ reply: String) {
+            func respond(_ reply: String) {
                 var bytes: [UInt8] = []
                 for _ in requests { Response.reply(Array(reply.utf8)).write(to: &bytes) }
                 completion(.response(bytes))
@@ -62,22 +62,22 @@ final class ListenerFixture {
     let node = Gateway()
     let metrics: ListenerMetrics
     private let loop = EmbeddedEventLoop()
-    private let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-listener-\(UUID())")
+    private let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-listener-\(UUID())")
     private var listeners: [Listener] = []
     private var channels: [EmbeddedChannel] = []
     private var tokens: [String: String] = [:]
 
     init(maximumConnections: Int = 100, bufferBytes: Int = 1 << 20) throws {
         metrics = ListenerMetrics(maximumConnections: maximumConnections)
-        try folder.create()
+        try directory.create()
         var file = TokenFile()
         for (name, rights) in [("reader", Grant.Rights.read), ("other", .read), ("writer", .write)] {
             let token = AccessToken(name: name)
             tokens[name] = token.text
             file.set(.init(token, name: name, rights: rights, prefix: nil))
         }
-        try file.write(to: folder.tokens)
-        let access = try AccessControl(path: folder.tokens)
+        try file.write(to: directory.tokens)
+        let access = try AccessControl(path: directory.tokens)
         for port in [1, 2] {
             let settings = ListenerSettings(
                 host: "host", port: port, address: "host:\(port)", database: "jobs", timeoutMilliseconds: 1_500,
@@ -96,7 +96,7 @@ final class ListenerFixture {
         for channel in channels { channel.close(promise: nil) }
         for listener in listeners { _ = listener.stop() }
         run(for: 6_000)
-        try? FileManager.default.removeItem(atPath: folder.path)
+        try? FileManager.default.removeItem(atPath: directory.path)
     }
 
     func run(for milliseconds: Int64) { loop.advanceTime(by: .milliseconds(milliseconds)) }

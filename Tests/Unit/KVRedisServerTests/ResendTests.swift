@@ -28,7 +28,7 @@ import Testing
         try #require(fixture.node.take(polls: false).first).completion(.unknown)
         try rejectResends(fixture, milliseconds: returns ? 1_000 : 2_000)
         fixture.run(for: 20)
-        for call in fixture.node.take(polls: false) { call.answer("+OK\r\n") }
+        for call in fixture.node.take(polls: false) { call.respond("+OK\r\n") }
         fixture.run(for: 100)
         #expect(try fixture.send("", to: channel).hasPrefix(returns ? "+OK" : "-UNCERTAIN"))
     }

@@ -14,9 +14,9 @@ import Testing
     }
 
     /// Responds to the batches in flight, and returns their commands and topics.
-    private func answer(_ fixture: ListenerFixture) -> [String] {
+    private func respond(_ fixture: ListenerFixture) -> [String] {
         let calls = fixture.node.take(polls: false)
-        for call in calls { call.answer(":1\r\n") }
+        for call in calls { call.respond(":1\r\n") }
         fixture.run(for: 0)
         return Self.names(calls)
     }
@@ -28,10 +28,10 @@ import Testing
         try fixture.send("SUBSCRIBE user\r\n", to: subscriber)
         try fixture.send("SUBSCRIBE room\r\n", to: subscriber)
         try fixture.send("PUBLISH room hello\r\n", to: publisher)
-        #expect(answer(fixture) == ["user"])
+        #expect(respond(fixture) == ["user"])
         #expect(try fixture.send("SUBSCRIBE late\r\n", to: subscriber).hasSuffix("user\r\n:1\r\n"))
-        #expect(answer(fixture) == ["room"])
-        #expect(answer(fixture).sorted() == ["late", "publish"])
+        #expect(respond(fixture) == ["room"])
+        #expect(respond(fixture).sorted() == ["late", "publish"])
     }
 
     @Test func `a blocking pop waits for earlier subscriptions too`() throws {
@@ -39,14 +39,14 @@ import Testing
         defer { fixture.end() }
         try fixture.send("SUBSCRIBE events\r\n", to: fixture.connect(as: "writer"))
         try fixture.send("BLPOP jobs 0\r\n", to: fixture.connect(as: "writer"))
-        #expect([answer(fixture), answer(fixture)] == [["events"], ["blpop"]])
+        #expect([respond(fixture), respond(fixture)] == [["events"], ["blpop"]])
     }
 
     @Test func `a subscription does not overtake an earlier command of its connection`() throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         try fixture.send("PUBLISH a early\r\nSUBSCRIBE a\r\nSUBSCRIBE b\r\n", to: fixture.connect(as: "writer"))
-        #expect([answer(fixture), answer(fixture)] == [["publish"], ["a", "b"]])
+        #expect([respond(fixture), respond(fixture)] == [["publish"], ["a", "b"]])
     }
 
     @Test(arguments: [("__keyevent@0__:set", false), ("news", true)])

@@ -8,7 +8,7 @@ private final class Download {
     let script: Script
     var request: BackupRequest
     var values: [Key: String] = [:]
-    var damaged: Key?
+    var corrupt: Key?
 
     init(_ script: Script, id: UInt64 = 1, prefix: String = "") {
         self.script = script
@@ -19,7 +19,7 @@ private final class Download {
         let node = NodeID(1)
         let result = script.machines[node]!.backUp(
             request, mayBegin: true, now: script.now, wall: script.wall, store: script.stores[node]!)
-        damaged = result.damaged
+        corrupt = result.corrupt
         return result.reply
     }
 
@@ -106,7 +106,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(download.step() == .waiting)
         _ = script.ask(.transact(if: [], [(key(1), "later"), (key(59), "later")]), at: NodeID(1))
         script.settle()
-        #expect(script.answers[id]?.holds == true)
+        #expect(script.responses[id]?.holds == true)
         let expected = original.merging([key(0): "new", key(59): "new"]) { $1 }
         #expect(download.finish() == expected)
     }
@@ -143,14 +143,14 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(result == original)
     }
 
-    @Test func `an audit that the scan waits for counts as progress`() {
+    @Test func `an integrity check that the scan waits for counts as progress`() {
         // Without ticks, these keys stay in one range that is too long to verify.
         for number in 60..<260 { script.ask(.put(key(number), "new")) }
         let download = Download(script)
         for _ in 0..<100 { download.step() }
         for _ in 0..<2 {
             #expect(download.step() == .waiting)
-            script.step(NodeID(1), .continueAudit)
+            script.step(NodeID(1), .continueIntegrityCheck)
             #expect(download.step() == .scanning)
         }
         #expect(download.finish()?.count == 260)
@@ -210,9 +210,9 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
     }
 
     @Test func `the scan waits for the repair of a corrupt record`() {
-        script.stores[NodeID(1)]?.damage(key(50), wholly: false)
+        script.stores[NodeID(1)]?.corruption(key(50), wholly: false)
         let download = Download(script)
-        let result = download.finish { if let key = download.damaged { script.step(NodeID(1), .damaged(key)) } }
+        let result = download.finish { if let key = download.corrupt { script.step(NodeID(1), .corruptRecord(key)) } }
         #expect(result == original)
     }
 
@@ -222,7 +222,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         let id = script.ask(.put(x, "in flight"), at: NodeID(1))
         script.step(NodeID(1), .versionFloor(floor))
         script.settle()
-        #expect(script.answers[id]?.version != nil)
+        #expect(script.responses[id]?.version != nil)
         script.step(NodeID(1), .versionFloor(floor))
         script.step(NodeID(1), .versionFloor(.max))
         #expect(script.machines[NodeID(1)]?.leadingBallot?.counter == floor)

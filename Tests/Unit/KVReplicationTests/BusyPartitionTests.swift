@@ -32,17 +32,17 @@ import Testing
         pump(script, load, rounds: 5)
         let id = script.ask(operation, at: NodeID(1))
         pump(script, load, rounds: 15)
-        let outcome = try #require(script.answers[id])
+        let outcome = try #require(script.responses[id])
         #expect(!outcome.isRefused && !outcome.isUnknown && outcome != .absent)
         script.settle()
-        #expect(script.answers.count == Int(script.nextOperation))
+        #expect(script.responses.count == Int(script.nextOperation))
     }
 
     @Test func `a put does not overtake an increment that waits for verification`() {
         let script = Script.verifying()
         let increment = script.ask(.increment(x, by: 1), at: NodeID(1))
         script.ask(.put(x, "10"))
-        #expect(script.answers[increment]?.number == 1)
+        #expect(script.responses[increment]?.number == 1)
         #expect(script.ask(.get(x))?.text == "10")
     }
 

@@ -93,13 +93,13 @@ import Testing
             ]) == .violated)
     }
 
-    @Test func aTransactionWithoutAnAnswerMayEndWhatIsOver() {
+    @Test func aTransactionWithoutAResponseMayEndWhatIsOver() {
         let put = call(1, .put(x, value: [49], expiresAt: 100, .none), 0, 10, written(1))
         let later = call(3, .get(x), 21, 30, .absent)
-        #expect(HistoryVerdict([put, later]).violations.count == 1, "its time is not over there")
+        #expect(HistoryCheck([put, later]).violations.count == 1, "its time is not over there")
         var look = call(2, .transaction(Transaction(tests: [], then: [.get(x)], otherwise: [])), 11, nil, nil)
         look.wall = 100
-        #expect(HistoryVerdict([put, look, later]).violations.isEmpty)
+        #expect(HistoryCheck([put, look, later]).violations.isEmpty)
     }
 
     @Test func anExpiredValueStaysGone() {

@@ -22,7 +22,7 @@ import Testing
         #expect(confirmation.record(4, by: 2, electorate: .three, now: 40) == false)
         #expect(confirmation.confirmedRound == 2)
         #expect(confirmation.confirmedAt == 30)
-        #expect(confirmation.lastRound(answeredBy: 1) == 2)
+        #expect(confirmation.lastRound(respondedBy: 1) == 2)
         #expect(confirmation.checkInvariants(electorate: .three) == [])
     }
 

@@ -63,9 +63,9 @@ extension Script {
     @Test func `two replicas that are corrupt in different keys are rebuilt from the third`() {
         let script = Script.verifying()
         for key in [x, y] { script.ask(.put(key, "kept")) }
-        script.stores[NodeID(1)]?.damage(x, wholly: true)
-        script.stores[NodeID(2)]?.damage(y, wholly: true)
-        for node in script.nodes { script.step(node, .beginAudit(isUrgent: true)) }
+        script.stores[NodeID(1)]?.corruption(x, wholly: true)
+        script.stores[NodeID(2)]?.corruption(y, wholly: true)
+        for node in script.nodes { script.step(node, .beginIntegrityCheck(isUrgent: true)) }
         script.run(milliseconds: 5_000)
         #expect([1, 2, 3].filter(script.isQuarantined) == [1, 2])
         script.rebuild(1)
@@ -84,7 +84,7 @@ extension Script {
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
         script.run(milliseconds: 40)
-        #expect(script.answers[read] == .refused(.electing))
+        #expect(script.responses[read] == .refused(.electing))
     }
 
     @Test(arguments: [.get(x), .put(x, "2", .absent)] as [Operation])
@@ -137,7 +137,7 @@ extension Script {
         script.handOver(to: leader)
         let read = script.ask(.get(x), at: NodeID(leader))
         script.run(milliseconds: 1_000)
-        #expect(script.answers[read] != .absent)
+        #expect(script.responses[read] != .absent)
         script.loses = { _ in false }
         script.run(milliseconds: 20_000)
         #expect(script.ask(.get(x))?.text == "kept")
@@ -188,17 +188,17 @@ extension Script {
     }
 
     @Test(arguments: [nil, 0, 100, 199] as [Int?])
-    func `an audit during writes finds exactly what is wrong`(hidden: Int?) {
+    func `an integrity check during writes finds exactly what is wrong`(hidden: Int?) {
         let script = Script.verifying()
         for key in keys { script.ask(.put(key, "v")) }
         if let hidden { script.stores[NodeID(2)]?.falsify(keys[hidden], as: nil) }
-        script.step(NodeID(2), .beginAudit(isUrgent: false))
+        script.step(NodeID(2), .beginIntegrityCheck(isUrgent: false))
         for step in 0..<100 {
             script.ask(.put(Key(unchecked: keys[step * 37 % 200].bytes + [65]), "v"))
             script.ask(.put(keys[1 + step * 13 % 90], "w"))
-            script.step(NodeID(2), .continueAudit)
+            script.step(NodeID(2), .continueIntegrityCheck)
         }
-        #expect(script.machines[NodeID(2)]?.auditWork == AuditWork.none)
+        #expect(script.machines[NodeID(2)]?.integrityWork == IntegrityWork.none)
         #expect(script.isQuarantined(2) == (hidden != nil))
     }
 
@@ -213,9 +213,9 @@ extension Script {
         script.run(milliseconds: 1_000)
         for (key, read) in zip(keys, reads) {
             if PartitionDigest.bucket(of: key) == PartitionDigest.bucket(of: keys[7]) {
-                #expect(script.answers[read] == .refused(.failed))
+                #expect(script.responses[read] == .refused(.failed))
             } else {
-                #expect(script.answers[read]?.text == "v")
+                #expect(script.responses[read]?.text == "v")
             }
         }
         #expect(script.ask(.barrier) == .refused(.failed))
@@ -223,7 +223,7 @@ extension Script {
         #expect(script.ask(.get(keys[7]))?.text == "again")
     }
 
-    @Test func `a leader audits itself before a replica is dropped`() throws {
+    @Test func `a leader checks its records before a replica is dropped`() throws {
         let script = Script.verifying()
         script.ask(.put(x, "kept"))
         script.stores[NodeID(1)]?.falsify(x, as: nil)
@@ -235,14 +235,14 @@ extension Script {
         #expect(script.isQuarantined(1))
     }
 
-    @Test func `routine audits do not delay dropping a replica`() throws {
+    @Test func `routine integrity checks do not delay dropping a replica`() throws {
         let script = Script.verifying()
         script.ask(.put(x, "kept"))
         let smaller = try #require(script.machines[NodeID(1)]?.state.membership.moving(to: [NodeID(1), NodeID(2)]))
         script.configure(smaller, on: [1, 2, 3])
         script.run(milliseconds: 100)
-        script.step(NodeID(1), .beginAudit(isUrgent: false))
-        #expect(script.machines[NodeID(1)]?.auditWork == .background)
+        script.step(NodeID(1), .beginIntegrityCheck(isUrgent: false))
+        #expect(script.machines[NodeID(1)]?.integrityWork == .background)
         #expect(script.machines[NodeID(1)]?.isLeading == true && script.machines[NodeID(1)]?.lagging == [])
     }
 }

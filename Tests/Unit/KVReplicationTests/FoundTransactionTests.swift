@@ -21,7 +21,7 @@ import Testing
         script.replaceLeader(1, by: 2)
         let other = script.ask(.transact(if: [], [(z, "3")]), at: NodeID(2))
         script.settle()
-        #expect(script.answers[other] == nil)
+        #expect(script.responses[other] == nil)
         script.loses = { _ in false }
         script.crash(NodeID(2))
         script.start(NodeID(2))
@@ -60,7 +60,7 @@ import Testing
         script.start(NodeID(1))
         script.replaceLeader(2, by: 3)
         #expect(script.read(x, y) == ["5", nil])
-        #expect(script.answers[lost] == nil)
+        #expect(script.responses[lost] == nil)
     }
 
     /// One transaction sets or deletes `x`, and the next one compares the result. A single member has the transaction
@@ -111,7 +111,7 @@ import Testing
         _ = script.ask(.put(x, "5"), at: NodeID(1))
         let early = script.ask(.transact(if: [(x, "5")], [(y, "6")]), at: NodeID(1))
         script.settle()
-        #expect(script.answers[early] == nil)
+        #expect(script.responses[early] == nil)
         script.replaceLeader(1, by: 2)
         #expect(script.read(x, y) == [nil, nil])
     }

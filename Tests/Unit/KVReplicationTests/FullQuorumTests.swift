@@ -20,8 +20,8 @@ import Testing
         let waiting = [Operation.transact(if: [], [(x, "2")]), .put(x, "3")].map { script.ask($0, at: NodeID(1)) }
         fill(full)
         script.settle()
-        #expect(script.answers[put]?.version != nil)
-        for id in waiting { #expect((script.answers[id] == .refused(.full)) == isRejected) }
+        #expect(script.responses[put]?.version != nil)
+        for id in waiting { #expect((script.responses[id] == .refused(.full)) == isRejected) }
         #expect(script.read(x) == [isRejected ? "1" : "3"])
         #expect(script.ask(.transact(if: [], [(x, nil)]))?.holds == true)
     }

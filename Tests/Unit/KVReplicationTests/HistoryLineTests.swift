@@ -4,9 +4,9 @@ import Testing
 
 /// Histories in the format that fault tests write.
 @Suite struct HistoryLineTests {
-    private func verdict(_ text: String) throws -> HistoryVerdict {
+    private func verdict(_ text: String) throws -> HistoryCheck {
         let lines = text.split(separator: "\n")
-        return HistoryVerdict(
+        return HistoryCheck(
             try lines.enumerated().map { number, line in
                 try JSONDecoder().decode(HistoryLine.self, from: Data(line.utf8)).call(id: UInt64(number + 1))
             })

@@ -7,14 +7,14 @@ import Testing
     @Test(arguments: [false, true]) func aCorruptKeyIsUnknownUntilItIsLearnedAgain(completes: Bool) {
         var keys = KnownKeys()
         keys.insert(x)
-        keys.markDamaged(x)
+        keys.markCorrupt(x)
         if completes { keys.complete() }
         #expect(keys.contains(x) == false)
         #expect(keys.contains(y) == completes)
-        #expect(keys.damagedCount == 1)
+        #expect(keys.corruptCount == 1)
         keys.insert(x)
         #expect(keys.contains(x))
-        #expect(keys.damagedCount == 0)
+        #expect(keys.corruptCount == 0)
         #expect(keys.checkInvariants() == [])
     }
 }

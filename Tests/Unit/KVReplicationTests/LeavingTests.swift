@@ -17,10 +17,10 @@ import Testing
         tell(script, leaving: [1])
         script.run(milliseconds: 20 * script.settings.drain)
         #expect(script.leader == NodeID(1))
-        #expect(script.answers[write] == nil)
+        #expect(script.responses[write] == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)
-        #expect(script.answers[write]?.version != nil, "\(String(describing: script.answers[write]))")
+        #expect(script.responses[write]?.version != nil, "\(String(describing: script.responses[write]))")
         #expect(script.leader != nil && script.leader != NodeID(1))
         #expect(script.ask(.get(x))?.text == "a")
         script.run(milliseconds: 10_000)
@@ -69,7 +69,7 @@ import Testing
             script.run(milliseconds: 40)
         }
         #expect(script.leader == NodeID(2))
-        #expect(!outcomes.contains { script.answers[$0]?.isUnknown == true })
+        #expect(!outcomes.contains { script.responses[$0]?.isUnknown == true })
         #expect(script.ask(.get(x))?.text == "a")
     }
 }

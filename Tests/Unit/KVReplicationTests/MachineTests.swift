@@ -22,16 +22,16 @@ import Testing
         #expect(script.machines[NodeID(1)]?.leadingBallot == ballot)
     }
 
-    @Test func aWriteIsAnsweredOnceAQuorumIsDurable() {
+    @Test func aWriteIsRespondedOnceAQuorumIsDurable() {
         let script = Script()
         script.elect()
         script.stuckDisks = [NodeID(1), NodeID(2)]
         let id = script.ask(.put(x, "a"), at: NodeID(1))
         script.settle()
-        #expect(script.answers[id] == nil)
+        #expect(script.responses[id] == nil)
         script.free(NodeID(2))
         script.settle()
-        #expect(script.answers[id]?.version == Version(ballot: Ballot(counter: 2, node: NodeID(1)), sequence: 1))
+        #expect(script.responses[id]?.version == Version(ballot: Ballot(counter: 2, node: NodeID(1)), sequence: 1))
     }
 
     @Test func aMemberThatCanNotStoreIsNotFloodedAndCatchesUp() {
@@ -105,13 +105,13 @@ import Testing
         script.loses = { if case .confirmed = $0.outgoing.message { true } else { false } }
         let id = script.ask(.get(x), at: NodeID(1))
         script.settle()
-        #expect(script.answers[id] == nil)
+        #expect(script.responses[id] == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 400)
-        #expect(script.answers[id]?.text == "a")
+        #expect(script.responses[id]?.text == "a")
     }
 
-    @Test func aDeposedLeaderAnswersNoRead() {
+    @Test func aDeposedLeaderResponsesNoRead() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "old"))
@@ -122,8 +122,8 @@ import Testing
         #expect(successor != nil && successor != NodeID(1))
         let write = script.ask(.put(x, "new"), at: successor ?? NodeID(2))
         script.settle()
-        #expect(script.answers[write]?.version != nil)
-        #expect(script.answers[id] == nil || script.answers[id]?.isRefused == true)
+        #expect(script.responses[write]?.version != nil)
+        #expect(script.responses[id] == nil || script.responses[id]?.isRefused == true)
     }
 
     @Test func anUnchosenRecordIsWrittenAgainBeforeItIsShown() {
@@ -169,9 +169,9 @@ import Testing
         let read = script.ask(.get(y), at: NodeID(1))
         script.step(NodeID(1), .cancel(id: write))
         script.step(NodeID(1), .cancel(id: read))
-        #expect(script.answers[write]?.isUnknown == true)
-        #expect(script.answers[read] == .refused(.timeout))
-        #expect(script.answers[script.ask(.put(x, "b"), at: NodeID(3))] == .refused(.notLeader(leader: NodeID(1))))
+        #expect(script.responses[write]?.isUnknown == true)
+        #expect(script.responses[read] == .refused(.timeout))
+        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(3))] == .refused(.notLeader(leader: NodeID(1))))
     }
 
     @Test func anExpiredValueHasATombstoneBeforeItIsCalledAbsent() {
@@ -221,11 +221,11 @@ import Testing
         let write = script.ask(.put(x, "a"), at: NodeID(1))
         let barrier = script.ask(.barrier, at: NodeID(1))
         script.settle()
-        #expect(script.answers[barrier] == nil)
+        #expect(script.responses[barrier] == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 600)
-        #expect(script.answers[write]?.version != nil)
-        #expect(script.answers[barrier] == .passed)
+        #expect(script.responses[write]?.version != nil)
+        #expect(script.responses[barrier] == .passed)
     }
 
     /// A listing shows the content of the leader's store when its barrier arrived. A leader that has yet to learn of

@@ -113,9 +113,9 @@ import Testing
         }
         script.configure(joint, on: [1])
         #expect(script.machines[NodeID(1)]?.state.membership.epoch == 1)
-        #expect(script.answers[script.ask(.put(x, "b"), at: NodeID(1))] == .refused(.electing))
+        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(1))] == .refused(.electing))
         script.settle()
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[write]?.version != nil)
         #expect(script.machines[NodeID(1)]?.state.membership == joint)
     }
 
@@ -130,7 +130,7 @@ import Testing
         script.configure(joint, on: [2, 3, 4])
         #expect(script.machines[NodeID(2)]?.state.membership == first)
         script.settle()
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[write]?.version != nil)
         #expect(script.machines[NodeID(1)]?.state.membership == joint, "they told it")
         #expect(script.leader == NodeID(1))
         for node in [2, 3, 4] { #expect(script.machines[NodeID(UInt32(node))]?.state.membership == joint) }
@@ -187,7 +187,7 @@ import Testing
         }
         let write = script.ask(.put(x, "a"), at: NodeID(1))
         script.settle()
-        #expect(script.answers[write] == nil)
+        #expect(script.responses[write] == nil)
         #expect(script.record(x, on: 2) == nil)
     }
 
@@ -241,11 +241,11 @@ import Testing
         #expect(script.record(x, on: 1)?.isTombstone == true)
     }
 
-    @Test(arguments: [true, false]) func aDamagedRecordIsReadFromTheOthersAndRepaired(wholly: Bool) {
+    @Test(arguments: [true, false]) func aCorruptRecordIsReadFromTheOthersAndRepaired(wholly: Bool) {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
-        script.stores[NodeID(1)]?.damage(x, wholly: wholly)
+        script.stores[NodeID(1)]?.corruption(x, wholly: wholly)
         #expect(script.ask(.get(x))?.text == "a")
         #expect(script.record(x, on: 1)?.value == Array("a".utf8))
     }
@@ -253,7 +253,7 @@ import Testing
     /// The case of seed 3914 of `swarm`: the response predates the leader's write, and would make it lose that write. A
     /// leader that remembers its own write rejects the response in any case, but after many other writes it no longer
     /// remembers.
-    @Test(arguments: [0, 512]) func anAnswerToAnEarlierQuestionAboutAKeyDoesNotCount(recentChanges: Int) {
+    @Test(arguments: [0, 512]) func aResponseToAnEarlierQuestionAboutAKeyDoesNotCount(recentChanges: Int) {
         func isKnown(_ parcel: Script.Parcel) -> Bool {
             if parcel.from == NodeID(2), case .known = parcel.outgoing.message { true } else { false }
         }
@@ -262,7 +262,7 @@ import Testing
         let script = Script(settings: settings)
         script.elect()
         script.ask(.put(x, "a"))
-        script.stores[NodeID(1)]?.damage(x, wholly: true)
+        script.stores[NodeID(1)]?.corruption(x, wholly: true)
         var early: [Script.Parcel] = []
         script.loses = { parcel in
             if isKnown(parcel) { early.append(parcel) }
@@ -273,35 +273,35 @@ import Testing
         #expect(script.ask(.put(x, "b"))?.version != nil)
         // More than the last changes, which are remembered in any case.
         for number in 0..<(recentChanges == 0 ? 70 : 0) { script.ask(.put(RecentTests.key(number), "v")) }
-        script.stores[NodeID(1)]?.damage(x, wholly: true)
+        script.stores[NodeID(1)]?.corruption(x, wholly: true)
         script.loses = isKnown
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
         #expect(early.count == 1)
         for parcel in early { script.deliver(parcel) }
         script.settle()
-        #expect(script.answers[read] == nil)
+        #expect(script.responses[read] == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)
-        #expect(script.answers[read]?.text == "b")
+        #expect(script.responses[read]?.text == "b")
     }
 
-    @Test func aDamagedMemberHasNoVote() {
+    @Test func aCorruptMemberHasNoVote() {
         let script = Script()
         script.elect()
         script.isolate(3)
         script.ask(.put(x, "a"))
         // Nodes 1 and 2 hold the key. With node 1 gone and node 2's record corrupt, no member may report it as absent.
         script.crash(NodeID(1))
-        script.stores[NodeID(2)]?.damage(x, wholly: true)
+        script.stores[NodeID(2)]?.corruption(x, wholly: true)
         script.loses = { _ in false }
         script.run(milliseconds: 3_000)
         let leader = script.leader ?? NodeID(2)
         let read = script.ask(.get(x), at: leader)
         script.run(milliseconds: 2_000)
-        #expect(script.answers[read] == nil)
+        #expect(script.responses[read] == nil)
         script.start(NodeID(1))
         script.run(milliseconds: 1_000)
-        #expect(script.answers[read]?.text == "a")
+        #expect(script.responses[read]?.text == "a")
     }
 }

@@ -52,9 +52,9 @@ import Testing
     @Test func oneStepRejectsLargeReadsBeyondItsLimitButNeverAWrite() throws {
         var turn = Turn(try #require(Script().stores[NodeID(1)]))
         let large = Outcome.value(record(megabyte))
-        for _ in 0..<129 { turn.answer(0, large) }
-        turn.answer(0, .value(record("v")))
-        turn.answer(0, .transacted(true, [large, .written(.zero, acks: 2, required: 2, value: nil)]))
+        for _ in 0..<129 { turn.respond(0, large) }
+        turn.respond(0, .value(record("v")))
+        turn.respond(0, .transacted(true, [large, .written(.zero, acks: 2, required: 2, value: nil)]))
         let replies = turn.output.replies
         let rejected = replies.indices.filter { replies[$0].outcome == .refused(.overloaded) }
         #expect(rejected == [128])

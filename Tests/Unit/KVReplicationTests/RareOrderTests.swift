@@ -65,7 +65,7 @@ import Testing
         script.stuckDisks = [NodeID(1)]
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
-        return script.answers[read]
+        return script.responses[read]
     }
 
     /// Two leaders each leave a record only on their own disk. Once the older record has been returned, the newer one
@@ -116,8 +116,8 @@ import Testing
         let write = script.ask(.put(x, "new"), at: NodeID(3))
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
-        #expect(script.answers[write]?.version != nil)
-        #expect(script.answers[read] == nil)
+        #expect(script.responses[write]?.version != nil)
+        #expect(script.responses[read] == nil)
     }
 
     @Test func aBarrierWaitsForAConfirmationThatFollowsIt() {
@@ -136,12 +136,12 @@ import Testing
         script.handOver(to: 2)
         let write = script.ask(.put(x, "new"), at: NodeID(2))
         script.settle()
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[write]?.version != nil)
         let barrier = script.ask(.barrier, at: NodeID(1))
         for parcel in late { script.deliver(parcel) }
         script.settle()
-        #expect(script.answers[early]?.text == "old")
-        #expect(script.answers[barrier] == nil)
+        #expect(script.responses[early]?.text == "old")
+        #expect(script.responses[barrier] == nil)
     }
 
     /// A broken or hostile peer sends numbers that no cluster reaches, and that would overflow when incremented.
@@ -179,9 +179,9 @@ import Testing
     @Test func whatTheLeaderAloneHoldsIsWrittenOverWhereTheOthersHoldNothing() {
         let script = Script()
         script.elect()
-        let answer = readWhereTheLeaderAloneHoldsANewerOne(script)
-        guard case .absent? = answer else {
-            Issue.record("\(String(describing: answer)) instead of nothing")
+        let response = readWhereTheLeaderAloneHoldsANewerOne(script)
+        guard case .absent? = response else {
+            Issue.record("\(String(describing: response)) instead of nothing")
             return
         }
     }
@@ -228,7 +228,7 @@ import Testing
         for name in (0..<20).map({ "a\($0)" }) + ["m"] {
             let write = script.ask(.put(key(name), "new"), at: NodeID(2))
             script.settle()
-            #expect(script.answers[write]?.version != nil)
+            #expect(script.responses[write]?.version != nil)
         }
         for number in [2, 3] as [UInt32] { script.crash(NodeID(number)) }
         script.loses = { _ in false }
@@ -242,7 +242,7 @@ import Testing
 
     /// One of the two members with the newest record cannot read it, and the other is down. The third member's older
     /// record must not be mistaken for the newest.
-    @Test func aDamagedRecordHasNoVoteInAWalk() {
+    @Test func aCorruptRecordHasNoVoteInAWalk() {
         var settings = MachineSettings()
         settings.recentChanges = 0
         let script = Script(settings: settings)
@@ -251,7 +251,7 @@ import Testing
         script.isolate(2)
         #expect(script.ask(.put(x, "new"))?.version != nil)
         script.crash(NodeID(3))
-        script.stores[NodeID(1)]?.damage(x, wholly: false)
+        script.stores[NodeID(1)]?.corruption(x, wholly: false)
         script.stores[NodeID(1)]?.scrub()
         script.loses = { _ in false }
         script.handOver(to: 2)

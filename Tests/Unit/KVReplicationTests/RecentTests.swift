@@ -18,7 +18,7 @@ import Testing
                 if losing(parcel) { return true }
                 switch parcel.outgoing.message {
                 case .recentVersions: recentQuestions += 1
-                case .recentVersionsFound(_, let answer): recentEntries += answer?.entries.count ?? 0
+                case .recentVersionsFound(_, let response): recentEntries += response?.entries.count ?? 0
                 case .walked(_, let page):
                     pages += 1
                     pageEntries += page.entries.count
@@ -189,7 +189,7 @@ import Testing
         Self.expectEqual(script, (0..<60).map(Self.key))
     }
 
-    @Test func aQuestionAskedLateIsAnsweredAsOfThePromise() {
+    @Test func aQuestionAskedLateIsRespondedAsOfThePromise() {
         var settings = MachineSettings()
         settings.recentChanges = 16
         let script = Self.filled(60, Script(settings: settings))
@@ -247,12 +247,12 @@ import Testing
         Self.expectEqual(script, (0..<30).map(Self.key))
     }
 
-    @Test(arguments: [true, false]) func aDamagedRecordAmongThemIsNeitherPresentNorAbsent(wholly: Bool) {
+    @Test(arguments: [true, false]) func aCorruptRecordAmongThemIsNeitherPresentNorAbsent(wholly: Bool) {
         let script = Self.filled(30)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
-        script.stores[NodeID(3)]?.damage(Self.key(1), wholly: wholly)
-        script.stores[NodeID(2)]?.damage(Self.key(25), wholly: false)
+        script.stores[NodeID(3)]?.corruption(Self.key(1), wholly: wholly)
+        script.stores[NodeID(2)]?.corruption(Self.key(25), wholly: false)
         script.run(milliseconds: 600)
         Self.revive(script, 1)
         script.run(milliseconds: 4_000)
@@ -282,7 +282,7 @@ import Testing
         Self.expectEqual(script, (0..<30).map(Self.key))
     }
 
-    @Test func lostQuestionsAndAnswersAreRepeated() {
+    @Test func lostQuestionsAndResponsesAreRepeated() {
         let script = Self.filled(40)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
@@ -373,8 +373,8 @@ import Testing
         var longest = 0
         script.loses = { parcel in
             switch parcel.outgoing.message {
-            case .recentVersionsFound(_, let answer):
-                longest = max(longest, answer?.entries.reduce(0) { $0 + $1.key.bytes.count + 23 } ?? 0)
+            case .recentVersionsFound(_, let response):
+                longest = max(longest, response?.entries.reduce(0) { $0 + $1.key.bytes.count + 23 } ?? 0)
             case .recentVersions(_, _, _, let keys):
                 longest = max(longest, keys.reduce(0) { $0 + $1.bytes.count + 2 })
             default: break
@@ -384,8 +384,8 @@ import Testing
         Self.die(script, writing: Array(keys.prefix(5)))
         script.loses = { parcel in
             switch parcel.outgoing.message {
-            case .recentVersionsFound(_, let answer):
-                longest = max(longest, answer?.entries.reduce(0) { $0 + $1.key.bytes.count + 23 } ?? 0)
+            case .recentVersionsFound(_, let response):
+                longest = max(longest, response?.entries.reduce(0) { $0 + $1.key.bytes.count + 23 } ?? 0)
             case .recentVersions(_, _, _, let keys):
                 longest = max(longest, keys.reduce(0) { $0 + $1.bytes.count + 2 })
             default: break

@@ -53,12 +53,14 @@ final class Recorder {
     func ask(_ operation: Operation, at number: UInt32) {
         let node = NodeID(number)
         let id = script.nextOperation + 1
-        happens("client asks \(node): #\(id) \(Words.text(operation))", at: node) { _ = $0.ask(operation, at: node) }
+        happens("client asks \(node): #\(id) \(TraceFormat.text(operation))", at: node) {
+            _ = $0.ask(operation, at: node)
+        }
     }
 
     func publish(_ membership: Membership, to numbers: [UInt32]) {
         for node in numbers.map({ NodeID($0) }) {
-            happens("the controller tells \(node): \(Words.text(membership))", at: node) {
+            happens("the controller tells \(node): \(TraceFormat.text(membership))", at: node) {
                 $0.step(node, .membership(membership))
             }
         }
@@ -132,7 +134,8 @@ final class Recorder {
         switch events.removeFirst() {
         case .message(let parcel):
             let (from, outgoing) = (parcel.from, parcel.outgoing)
-            let line = "\(from) → \(outgoing.to) \(Words.text(outgoing.header)) \(Words.text(outgoing.message))"
+            let line =
+                "\(from) → \(outgoing.to) \(TraceFormat.text(outgoing.header)) \(TraceFormat.text(outgoing.message))"
             guard !script.loses(parcel), script.machines[outgoing.to] != nil else {
                 return lines.append(line + " is lost")
             }
@@ -146,7 +149,7 @@ final class Recorder {
 
     /// Records the node's actions while `body` gives it an input.
     private func observe(_ node: NodeID, _ body: (Script) -> Void) {
-        let (before, answered) = (Role(of: script.machines[node]), Set(script.answers.keys))
+        let (before, responded) = (Role(of: script.machines[node]), Set(script.responses.keys))
         let appended = script.stores[node]?.appended ?? 0
         body(script)
         guard let store = script.stores[node] else { return }
@@ -155,15 +158,15 @@ final class Recorder {
             // A node that adopts a membership and promises under it saves both together, so the last save shows
             // everything.
             if case .save = change, case .save? = next { continue }
-            note("\(node) stages \(Words.text(change))")
+            note("\(node) stages \(TraceFormat.text(change))")
         }
         let role = Role(of: script.machines[node])
         if role.ballot != before.ballot {
             note(role.ballot.map { "\(node) LEADS under \($0)" } ?? "\(node) leads no longer")
         }
         if role.isSynced, !before.isSynced { note("\(node) knows every key") }
-        for (id, outcome) in script.answers.sorted(by: { $0.key < $1.key }) where !answered.contains(id) {
-            note("\(node) answers #\(id): \(Words.text(outcome))")
+        for (id, outcome) in script.responses.sorted(by: { $0.key < $1.key }) where !responded.contains(id) {
+            note("\(node) answers #\(id): \(TraceFormat.text(outcome))")
         }
         collect()
         if store.staged.isEmpty {
@@ -189,7 +192,7 @@ final class Recorder {
 
     private func noteScene() {
         let membership = script.machines.values.map(\.state.membership).max { $0.epoch < $1.epoch } ?? .none
-        lines.append(Words.text(membership))
+        lines.append(TraceFormat.text(membership))
         for node in script.nodes {
             if let ballot = script.machines[node]?.leadingBallot { lines.append("\(node) leads under \(ballot)") }
         }
@@ -202,7 +205,7 @@ final class Recorder {
         var holders: [String: [String]] = [:]
         for node in script.nodes {
             for (key, slot) in script.stores[node]?.disk.slots ?? [:] {
-                holders["\(key) = \(Words.text(slot.record))", default: []].append("\(node)")
+                holders["\(key) = \(TraceFormat.text(slot.record))", default: []].append("\(node)")
             }
         }
         for (record, nodes) in holders.sorted(by: { $0.key < $1.key }) {

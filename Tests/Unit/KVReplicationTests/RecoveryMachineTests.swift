@@ -76,7 +76,7 @@ import Testing
         for number in 1...3 as ClosedRange<UInt32> {
             #expect(script.machines[NodeID(number)]?.state.membership.epoch == 1)
         }
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[write]?.version != nil)
         #expect(script.ask(.put(x, "b"))?.version != nil, "clients are served meanwhile")
         script.configure(recovered([1, 2, 3], from: [1, 2, 3]), on: [1, 2, 3])
         script.run(milliseconds: 3_000)

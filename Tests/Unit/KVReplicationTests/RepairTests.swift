@@ -130,10 +130,10 @@ import Testing
         #expect(script.machines[leader]?.leadingBallot == ballot)
         for parcel in confirmations { script.deliver(parcel) }
         script.settle()
-        #expect(script.answers[write]?.version == nil)
+        #expect(script.responses[write]?.version == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 6_000)
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[write]?.version != nil)
         #expect(script.record(x, on: 3)?.value == Array("new".utf8))
     }
 

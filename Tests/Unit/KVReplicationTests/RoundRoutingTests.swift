@@ -19,16 +19,16 @@ import Testing
         let id = script.ask(.get(y), at: NodeID(1))
         #expect(recipients == [2])
         script.settle()
-        #expect(script.answers[id]?.text == "2")
+        #expect(script.responses[id]?.text == "2")
     }
 
     @Test func `the other follower confirms when the first is silent`() {
         script.isolate(2)
         let id = script.ask(.get(y), at: NodeID(1))
         script.settle()
-        #expect(script.answers[id] == nil)
+        #expect(script.responses[id] == nil)
         script.run(milliseconds: 50)
-        #expect(script.answers[id]?.text == "2")
+        #expect(script.responses[id]?.text == "2")
         #expect(script.ask(.get(x))?.text == "1")
     }
 
@@ -37,7 +37,7 @@ import Testing
         let id = script.ask(.get(y), at: NodeID(1))
         script.step(NodeID(1), .peerLost(NodeID(2)))
         script.settle()
-        #expect(script.answers[id]?.text == "2")
+        #expect(script.responses[id]?.text == "2")
     }
 
     @Test func `a corrupt follower delays no read`() {

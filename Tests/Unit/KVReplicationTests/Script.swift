@@ -12,7 +12,7 @@ final class Script {
     var machines: [NodeID: PartitionMachine] = [:]
     var stores: [NodeID: SimulatedStore] = [:]
     var bag: [Parcel] = []
-    var answers: [UInt64: Outcome] = [:]
+    var responses: [UInt64: Outcome] = [:]
     private(set) var expirations: [Expiration] = []
     var now: UInt64 = 1_000
     var wall: UInt64 = 1_000_000
@@ -72,7 +72,7 @@ final class Script {
             for outgoing in output.afterPersist { bag.append(Parcel(from: node, outgoing: outgoing)) }
         }
         expirations += output.expirations
-        for reply in output.replies { answers[reply.id] = reply.outcome }
+        for reply in output.replies { responses[reply.id] = reply.outcome }
     }
 
     /// Unblocks the node's disk, and releases the messages that it held.
@@ -102,7 +102,9 @@ final class Script {
         while now < end {
             now += 20
             for node in nodes { step(node, .tick) }
-            for node in nodes where machines[node]?.auditWork != AuditWork.none { step(node, .continueAudit) }
+            for node in nodes where machines[node]?.integrityWork != IntegrityWork.none {
+                step(node, .continueIntegrityCheck)
+            }
             settle()
         }
     }
@@ -126,7 +128,7 @@ final class Script {
         guard let leader else { return nil }
         let id = ask(operation, at: leader)
         settle()
-        return answers[id]
+        return responses[id]
     }
 
     func record(_ key: Key, on node: UInt32) -> Record? { stores[NodeID(node)]?.record(of: key).value }

@@ -4,7 +4,7 @@ import Testing
 
 /// Whole replica groups under faults. `make sim` runs more seeds than the ordinary tests.
 @Suite struct SimulationTests {
-    private func run(_ seeds: Range<UInt64>, _ weather: Weather, operations: Int? = nil) -> [Simulation.Report] {
+    private func run(_ seeds: Range<UInt64>, _ weather: FaultProfile, operations: Int? = nil) -> [Simulation.Report] {
         var options = Simulation.Options()
         options.weather = weather
         options.operations = operations
@@ -17,15 +17,15 @@ import Testing
         }
     }
 
-    @Test(arguments: Weather.allCases.filter { $0 != .busy && $0 != .swarm })
-    func everyKindOfWeatherEndsWell(weather: Weather) {
+    @Test(arguments: FaultProfile.allCases.filter { $0 != .busy && $0 != .swarm })
+    func everyKindOfWeatherEndsWell(weather: FaultProfile) {
         for report in run(100..<104, weather) { #expect(report.violations.isEmpty, "\(report.description)") }
     }
 
     @Test func aBusyGroupKeepsItsVersionsInOrder() {
         for report in run(1..<2, .busy, operations: 40) {
             #expect(report.violations.isEmpty, "\(report.description)")
-            #expect(report.figures.answered > 1_000)
+            #expect(report.metrics.responded > 1_000)
         }
     }
 
@@ -34,15 +34,15 @@ import Testing
         options.mode = .safety
         let report = Simulation(seed: 7, options: options).run()
         #expect(report.violations.isEmpty, "\(report.description)")
-        #expect(report.figures.healing == 0)
+        #expect(report.metrics.healing == 0)
     }
 
     @Test func theSameSeedIsTheSameRun() {
-        for weather in [Weather.swarm, .controller, .membership] {
+        for weather in [FaultProfile.swarm, .controller, .membership] {
             let first = run(3..<5, weather)
             let second = run(3..<5, weather)
             #expect(first.map(\.hash) == second.map(\.hash))
-            #expect(first.map(\.figures.events) == second.map(\.figures.events))
+            #expect(first.map(\.metrics.events) == second.map(\.metrics.events))
         }
     }
 
@@ -79,7 +79,7 @@ import Testing
 
     /// A member that remembers no changes for walks must not store an old record, seconds late, in place of a corrupt
     /// newer one.
-    @Test func aLateRecordDoesNotReplaceADamagedNewerOne() {
+    @Test func aLateRecordDoesNotReplaceACorruptNewerOne() {
         for report in run(100_023_768..<100_023_769, .disks) {
             #expect(report.violations.isEmpty, "\(report.description)")
         }

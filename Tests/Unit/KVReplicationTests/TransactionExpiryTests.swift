@@ -15,9 +15,9 @@ import Testing
         let id = script.ask(.transaction(transaction), at: NodeID(1))
         script.settle()
         #expect(keys.allSatisfy { script.record($0, on: 1)?.isTombstone == true })
-        #expect(script.answers[id] == nil)
+        #expect(script.responses[id] == nil)
         script.loses = { _ in false }
         script.run(milliseconds: 500)
-        #expect(script.answers[id] == .transacted(true, []))
+        #expect(script.responses[id] == .transacted(true, []))
     }
 }

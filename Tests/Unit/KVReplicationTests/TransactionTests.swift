@@ -29,13 +29,13 @@ import Testing
         script.elect()
         let id = script.ask(.transact(if: [(x, nil)], [(x, "1"), (y, "1")]), at: NodeID(1))
         for _ in 1...2 {
-            #expect(script.answers[id] == nil)
+            #expect(script.responses[id] == nil)
             #expect(!script.bag.contains { $0.proposes() })
             let sent = script.bag
             script.bag = []
             for parcel in sent { script.deliver(parcel) }
         }
-        #expect(script.answers[id]?.holds == true)
+        #expect(script.responses[id]?.holds == true)
         #expect(script.bag.contains { $0.proposes(x) } && script.bag.contains { $0.proposes(y) })
     }
 
@@ -77,15 +77,15 @@ import Testing
         let others = [.get(x), .get(y), .put(x, "3"), .read([y, z])].map { script.ask($0, at: NodeID(1)) }
         let free = script.ask(.get(z), at: NodeID(1))
         script.settle()
-        #expect(script.answers[free]?.text == "1")
-        #expect(script.answers[others[0]]?.text == "1", "the transaction only compares this key")
-        #expect(([transaction] + others.dropFirst()).allSatisfy { script.answers[$0] == nil })
+        #expect(script.responses[free]?.text == "1")
+        #expect(script.responses[others[0]]?.text == "1", "the transaction only compares this key")
+        #expect(([transaction] + others.dropFirst()).allSatisfy { script.responses[$0] == nil })
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)
-        #expect(script.answers[transaction]?.holds == true)
-        #expect(script.answers[others[1]]?.text == "2")
-        #expect(script.answers[others[2]]?.version != nil)
-        #expect(script.answers[others[3]]?.texts == ["2", "1"])
+        #expect(script.responses[transaction]?.holds == true)
+        #expect(script.responses[others[1]]?.text == "2")
+        #expect(script.responses[others[2]]?.version != nil)
+        #expect(script.responses[others[3]]?.texts == ["2", "1"])
     }
 
     // MARK: - The transaction record
@@ -97,7 +97,7 @@ import Testing
         let keys = (0..<5).map { Key(unchecked: Array("k\($0)".utf8)) }
         let ids = keys.map { script.ask(.transact(if: [($0, nil)], [($0, "1")]), at: NodeID(1)) }
         script.settle()
-        #expect(ids.allSatisfy { script.answers[$0]?.holds == true })
+        #expect(ids.allSatisfy { script.responses[$0]?.holds == true })
         // The first transaction's writes are not chosen yet when the second transaction record is sent.
         #expect(registers.listed == [1, 5])
     }
@@ -110,8 +110,8 @@ import Testing
         let first = script.ask(.transact(if: [], [(x, "1")]), at: NodeID(1))
         let second = script.ask(.transact(if: [], [(y, "1")]), at: NodeID(1))
         script.settle()
-        #expect(script.answers[first]?.holds == true)
-        #expect(script.answers[second] == nil)
+        #expect(script.responses[first]?.holds == true)
+        #expect(script.responses[second] == nil)
         script.replaceLeader(1, by: 2)
         #expect(script.read(x, y) == ["1", nil])
     }
@@ -128,13 +128,13 @@ import Testing
         #expect(registers.listed == [0])
     }
 
-    @Test func `a new leader replaces the damaged register of a member`() {
+    @Test func `a new leader replaces the corrupt register of a member`() {
         let script = Script()
         script.elect()
         script.ask(.transact(if: [], [(x, "1"), (y, "1")]))
         script.run(milliseconds: 2_000)
-        script.stores[NodeID(3)]?.damageRegister()
-        #expect(script.stores[NodeID(3)]?.register == .damaged)
+        script.stores[NodeID(3)]?.corruptionRegister()
+        #expect(script.stores[NodeID(3)]?.register == .corrupt)
         script.handOver(to: 2)
         script.run(milliseconds: 2_000)
         #expect(script.listed(on: 3) == [])
@@ -168,17 +168,17 @@ import Testing
         script.loses = { $0.outgoing.to == NodeID(2) && ($0.register != nil || $0.proposes()) || $0.proposes(y) }
         #expect(script.ask(.transact(if: [], [(x, "1"), (y, "1")]))?.holds == true)
         script.loses = { _ in false }
-        script.stores[NodeID(3)]?.damageRegister()
+        script.stores[NodeID(3)]?.corruptionRegister()
         script.replaceLeader(1, by: 2)
         let read = script.ask(.read([x, y]), at: NodeID(2))
         let write = script.ask(.put(z, "1"), at: NodeID(2))
         script.run(milliseconds: 1_000)
-        #expect(script.answers[read] == nil && script.answers[write] == nil)
+        #expect(script.responses[read] == nil && script.responses[write] == nil)
         #expect(script.machines[NodeID(2)]?.isSynced == false)
         script.start(NodeID(1))
         script.run(milliseconds: 1_000)
-        #expect(script.answers[read]?.texts == ["1", "1"])
-        #expect(script.answers[write]?.version != nil)
+        #expect(script.responses[read]?.texts == ["1", "1"])
+        #expect(script.responses[write]?.version != nil)
     }
 
     @Test func `a full register lets others wait and then go on`() {
@@ -190,7 +190,7 @@ import Testing
         let second = script.ask(.transact(if: [], [(y, "1")]), at: NodeID(1))
         let read = script.ask(.read([z]), at: NodeID(1))
         script.settle()
-        #expect([first, second, read].allSatisfy { script.answers[$0]?.holds == true })
+        #expect([first, second, read].allSatisfy { script.responses[$0]?.holds == true })
         #expect(registers.listed == [1, 1], "the second waits until the first is over")
     }
 
@@ -206,16 +206,16 @@ import Testing
                 ChosenChange(key: x, record: record, transaction: first.map { Version(ballot: ballot, sequence: $0) }))
         }
         for limit in 1...8 {
-            var answers: [[UInt64]] = []
+            var responses: [[UInt64]] = []
             var position = log.floor
             while case let (changes, areAll) = log.changes(after: position, limit: limit), !changes.isEmpty {
-                answers.append(changes.map(\.record.version.sequence))
+                responses.append(changes.map(\.record.version.sequence))
                 position = changes.last?.record.version ?? position
                 #expect(areAll == (position.sequence == 8))
             }
-            #expect(answers.flatMap { $0 } == Array(1...8))
+            #expect(responses.flatMap { $0 } == Array(1...8))
             for together in [[2, 3, 4], [5, 6]] as [[UInt64]] {
-                #expect(answers.contains { Set(together).isSubset(of: $0) }, "\(answers) with a limit of \(limit)")
+                #expect(responses.contains { Set(together).isSubset(of: $0) }, "\(responses) with a limit of \(limit)")
             }
         }
     }

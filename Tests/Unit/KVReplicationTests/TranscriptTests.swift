@@ -4,7 +4,7 @@ import Testing
 /// Runs each story and compares its transcript with its file. The files are meant to be read, and a changed rule shows
 /// as changed lines.
 @Suite struct TranscriptTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Transcripts")
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Transcripts")
     private static let legend = """
 
         [e1 b2.1 p0]: the asker's epoch, ballot and purge epoch; @2.1.3: a version, which is a ballot and a sequence number.
@@ -16,7 +16,7 @@ import Testing
         story.play(recorder)
         recorder.end()
         let played = (story.about + Self.legend).split(separator: "\n").map { "# \($0)" } + [""] + recorder.lines
-        let file = Self.folder.appending(path: "\(story.name).txt")
+        let file = Self.directory.appending(path: "\(story.name).txt")
         if Self.isWriting {
             try Data((played.joined(separator: "\n") + "\n").utf8).write(to: file)
             Issue.record("written: \(file.path)")

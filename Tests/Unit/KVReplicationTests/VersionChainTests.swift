@@ -137,7 +137,7 @@ import Testing
     /// The chain checker accepts every simulated history that the full search accepts.
     @Test func simulatedHistoriesAreFine() {
         for seed in 300..<310 as Range<UInt64> {
-            let verdict = HistoryVerdict(Simulation(seed: seed).run().history)
+            let verdict = HistoryCheck(Simulation(seed: seed).run().history)
             #expect(verdict.violations.isEmpty)
         }
     }

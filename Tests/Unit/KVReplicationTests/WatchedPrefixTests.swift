@@ -62,10 +62,10 @@ import Testing
     }
 
     /// The log also recovers older changes, which it then drops a second time.
-    @Test(arguments: 1...5 as ClosedRange<UInt64>) func anAnswerIsCompleteOrMissing(seed: UInt64) {
+    @Test(arguments: 1...5 as ClosedRange<UInt64>) func aResponseIsCompleteOrMissing(seed: UInt64) {
         var random = KVSimulator.Random(seed: seed)
         var log = ChangeLog(ballot: .zero, next: 1, proposed: 0, now: 0)
-        var (all, answers, losses) = ([ChosenChange](), 0, 0)
+        var (all, responses, losses) = ([ChosenChange](), 0, 0)
         for sequence in 1...3_000 as ClosedRange<UInt64> {
             let key = Key(unchecked: [random.pick([1, 2, 3, 3, 3]), random.pick([1, 2])])
             let value = [UInt8](repeating: 1, count: random.chance(0.02) ? random.pick([20_000, 300_000]) : 1)
@@ -80,12 +80,12 @@ import Testing
             if let found = log.droppedChanges(of: prefix, after: position) {
                 #expect(
                     found.map(\.record.version) == dropped.filter { $0.key.hasPrefix(prefix) }.map(\.record.version))
-                answers += 1
+                responses += 1
             } else {
                 log.recover(dropped, downTo: position)
                 losses += 1
             }
         }
-        #expect(answers > 0 && losses > 0)
+        #expect(responses > 0 && losses > 0)
     }
 }

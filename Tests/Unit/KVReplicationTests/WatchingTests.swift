@@ -33,7 +33,7 @@ import Testing
 
     /// The case of seed 17980481234 of `swarm`: a record that only its leader has is corrupted there, and repaired with
     /// the older one that all other members have. That must not be reported to watchers.
-    @Test func whatADamagedRecordGaveWayToIsNotTold() throws {
+    @Test func whatACorruptRecordGaveWayToIsNotTold() throws {
         let key = try Key("k")
         var recent = RecentChanges(capacity: 8, newest: .zero)
         recent.record(key, from: nil, to: Self.version(1))
@@ -85,7 +85,7 @@ import Testing
         }
         #expect(recent.completeAfter == Self.version(.max))
         #expect(recent.changed(after: Self.version(1, of: next)).map(\.key) == [key(2), key(3)])
-        #expect(recent.isWhole(after: Self.version(1, of: next), under: Ballot(counter: 5, node: NodeID(1))))
+        #expect(recent.hasAllChanges(after: Self.version(1, of: next), under: Ballot(counter: 5, node: NodeID(1))))
         for number in 4...40 as ClosedRange<UInt64> {
             recent.record(key(number), from: nil, to: Self.version(number, of: next))
             if number == 20 { recent.makeMark(next, digest: PartitionDigest()) }
@@ -111,10 +111,10 @@ import Testing
         let (next, last) = (Ballot(counter: 4, node: NodeID(2)), Ballot(counter: 5, node: NodeID(1)))
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
-        #expect(recent.isWhole(after: Self.version(0), under: next))
+        #expect(recent.hasAllChanges(after: Self.version(0), under: next))
         recent.record(x, from: Self.version(1), to: Self.version(1, of: next))
-        #expect(!recent.isWhole(after: Self.version(0), under: last))
-        #expect(recent.isWhole(after: Self.version(0, of: next), under: last))
+        #expect(!recent.hasAllChanges(after: Self.version(0), under: last))
+        #expect(recent.hasAllChanges(after: Self.version(0, of: next), under: last))
     }
 
     /// Other members had the change when this node became leader, and it wrote the key before it had received the
@@ -124,9 +124,9 @@ import Testing
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
         recent.learn(Self.version(2), under: next)
-        #expect(!recent.isWhole(after: Self.version(1), under: next))
+        #expect(!recent.hasAllChanges(after: Self.version(1), under: next))
         recent.record(x, from: Self.version(1), to: Self.version(2))
-        #expect(recent.isWhole(after: Self.version(1), under: next))
+        #expect(recent.hasAllChanges(after: Self.version(1), under: next))
     }
 
     // MARK: - After an election

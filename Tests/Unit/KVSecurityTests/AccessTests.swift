@@ -6,11 +6,11 @@ import Testing
 @Suite struct AccessTests {
     /// Passes `body` a directory with a token file.
     private static func withTokens(
-        _ rights: [(String, Grant.Rights, String?)], _ body: (SecurityFolder, [String: String]) async throws -> Void
+        _ rights: [(String, Grant.Rights, String?)], _ body: (SecurityDirectory, [String: String]) async throws -> Void
     ) async throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-access-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-access-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
         var texts: [String: String] = [:]
         var file = TokenFile()
         for (name, rights, prefix) in rights {
@@ -18,13 +18,13 @@ import Testing
             texts[name] = token.text
             file.set(.init(token, name: name, rights: rights, prefix: prefix))
         }
-        try file.write(to: folder.tokens)
-        try await body(folder, texts)
+        try file.write(to: directory.tokens)
+        try await body(directory, texts)
     }
 
     @Test func `a token gives its rights, as bearer and as a password`() async throws {
-        try await Self.withTokens([("app", .write, "jobs/"), ("admin", .admin, nil)]) { folder, texts in
-            let access = try AccessControl(path: folder.tokens)
+        try await Self.withTokens([("app", .write, "jobs/"), ("admin", .admin, nil)]) { directory, texts in
+            let access = try AccessControl(path: directory.tokens)
             let (app, admin) = (try #require(texts["app"]), try #require(texts["admin"]))
             let grant = try access.grant(authorization: "Bearer \(app)")
             #expect(grant == Grant(name: "app", rights: .write, prefix: Array("jobs/".utf8)))
@@ -32,14 +32,14 @@ import Testing
             let password = Data("anybody:\(admin)".utf8).base64EncodedString()
             #expect(try access.grant(authorization: "basic \(password)").rights == .admin)
             for scheme in ["Bearer ", "bearer ", "BEARER   "] {
-                #expect(access.grantIfRight(authorization: scheme + app) == grant)
+                #expect(access.grantIfValid(authorization: scheme + app) == grant)
             }
         }
     }
 
     @Test func `without a right token there is no grant`() async throws {
-        try await Self.withTokens([("app", .write, nil), ("admin", .admin, nil)]) { folder, texts in
-            let access = try AccessControl(path: folder.tokens)
+        try await Self.withTokens([("app", .write, nil), ("admin", .admin, nil)]) { directory, texts in
+            let access = try AccessControl(path: directory.tokens)
             let app = try #require(texts["app"])
             let others = ["Digest ", "Bearers ", "Beare ", " Bearer ", "Bearer\t", "Basic "].map { $0 + app }
             for field in [nil, "", "Bearer ", "Bearer", "Basic !", "Basic YQ==", "Basic /zph"] + others {
@@ -48,7 +48,7 @@ import Testing
             let secret = app.dropFirst("app".count)
             for token in [app + "0", String(app.dropLast()), "admin\(secret)", "nobody\(secret)", "app", "."] {
                 #expect(throws: AccessControl.Refusal.wrong) { try access.grant(authorization: "Bearer \(token)") }
-                #expect(access.grantIfRight(authorization: "Bearer \(token)") == nil)
+                #expect(access.grantIfValid(authorization: "Bearer \(token)") == nil)
             }
             // After many failures, responses no longer reveal whether a token was wrong. Valid tokens keep working.
             for _ in 0..<200 {
@@ -60,31 +60,32 @@ import Testing
     }
 
     @Test func `a changed file is taken over, a broken one is not`() async throws {
-        try await Self.withTokens([("old", .read, nil)]) { folder, texts in
-            let access = try AccessControl(path: folder.tokens)
+        try await Self.withTokens([("old", .read, nil)]) { directory, texts in
+            let access = try AccessControl(path: directory.tokens)
             let old = try #require(texts["old"])
             let following = Task {
                 await access.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             }
             defer { following.cancel() }
             let new = AccessToken(name: "new")
-            try Data("{".utf8).write(to: URL(fileURLWithPath: folder.tokens))
+            try Data("{".utf8).write(to: URL(fileURLWithPath: directory.tokens))
             try await Task.sleep(for: .milliseconds(1_500))
-            #expect(access.grantIfRight(authorization: "Bearer \(old)") != nil)
-            try TokenFile([.init(new, name: "new", rights: .read, prefix: nil)]).write(to: folder.tokens)
-            while access.grantIfRight(authorization: "Bearer \(new.text)") == nil {
+            #expect(access.grantIfValid(authorization: "Bearer \(old)") != nil)
+            try TokenFile([.init(new, name: "new", rights: .read, prefix: nil)]).write(to: directory.tokens)
+            while access.grantIfValid(authorization: "Bearer \(new.text)") == nil {
                 try await Task.sleep(for: .milliseconds(20))
             }
-            #expect(access.grantIfRight(authorization: "Bearer \(old)") == nil)
+            #expect(access.grantIfValid(authorization: "Bearer \(old)") == nil)
         }
     }
 
     @Test func `the file holds no secret, and is its owner's`() async throws {
-        try await Self.withTokens([("app", .write, "jobs/")]) { folder, texts in
-            let text = try String(contentsOfFile: folder.tokens, encoding: .utf8)
+        try await Self.withTokens([("app", .write, "jobs/")]) { directory, texts in
+            let text = try String(contentsOfFile: directory.tokens, encoding: .utf8)
             let secret = try #require(texts["app"]).dropFirst("app.".count)
             #expect(secret.count == 64 && !text.contains(secret))
-            let mode = try FileManager.default.attributesOfItem(atPath: folder.tokens)[.posixPermissions] as? NSNumber
+            let mode =
+                try FileManager.default.attributesOfItem(atPath: directory.tokens)[.posixPermissions] as? NSNumber
             #expect(mode?.intValue == 0o600)
         }
     }

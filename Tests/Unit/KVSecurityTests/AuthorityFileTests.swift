@@ -7,12 +7,12 @@ import Testing
 
 @Suite struct AuthorityFileTests {
     @Test func `a replaced file is loaded, and a missing or partial one is not`() throws {
-        let directory = try TestFolder()
+        let directory = try TestDirectory()
         let texts = try ["first", "second"].map { name in
-            let folder = SecurityFolder(path: "\(directory.path)/\(name)")
-            try folder.create()
-            try folder.makeAuthority(cluster: name)
-            return try String(contentsOfFile: "\(folder.path)/ca.crt", encoding: .utf8)
+            let security = SecurityDirectory(path: "\(directory.path)/\(name)")
+            try security.create()
+            try security.makeAuthority(cluster: name)
+            return try String(contentsOfFile: "\(security.path)/ca.crt", encoding: .utf8)
         }
         let path = "\(directory.path)/first/ca.crt"
         let file = try AuthorityFile(path: path)

@@ -6,38 +6,38 @@ import Testing
 @testable import KVSecurity
 
 @Suite struct CertificateTests {
-    private static func withFolder(_ body: (SecurityFolder) throws -> Void) throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-certificates-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
-        try folder.makeAuthority(cluster: "test")
-        try body(folder)
+    private static func withDirectory(_ body: (SecurityDirectory) throws -> Void) throws {
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-certificates-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
+        try directory.makeAuthority(cluster: "test")
+        try body(directory)
     }
 
     @Test func `certificates are made once, and anew when asked for`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            let member = SecurityFolder.Member(name: "worker1", hosts: ["kv.example.com", "127.0.0.1", "::1"])
-            #expect(try folder.makeCertificate(member))
-            let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            let member = SecurityDirectory.Member(name: "worker1", hosts: ["kv.example.com", "127.0.0.1", "::1"])
+            #expect(try directory.makeCertificate(member))
+            let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
             #expect(certificates.end > Date(timeIntervalSinceNow: 700 * 24 * 3_600))
-            #expect(try !folder.makeCertificate(member))
-            #expect(try folder.makeCertificate(member, anew: true))
+            #expect(try !directory.makeCertificate(member))
+            #expect(try directory.makeCertificate(member, renewing: true))
             // Nothing is left over, and the CA is still the first one.
-            let authority = try Data(contentsOf: URL(fileURLWithPath: folder.path + "/ca.crt"))
-            try folder.makeAuthority(cluster: "other")
-            #expect(try Data(contentsOf: URL(fileURLWithPath: folder.path + "/ca.crt")) == authority)
-            let files = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
+            let authority = try Data(contentsOf: URL(fileURLWithPath: directory.path + "/ca.crt"))
+            try directory.makeAuthority(cluster: "other")
+            #expect(try Data(contentsOf: URL(fileURLWithPath: directory.path + "/ca.crt")) == authority)
+            let files = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
             #expect(files == ["ca.crt", "ca.key", "worker1.crt", "worker1.key"])
         }
     }
 
-    private static func start(of name: String, in folder: SecurityFolder) throws -> Int {
-        try ClusterCertificates.certificates("\(folder.path)/\(name).crt")[0].notValidBefore
+    private static func start(of name: String, in directory: SecurityDirectory) throws -> Int {
+        try ClusterCertificates.certificates("\(directory.path)/\(name).crt")[0].notValidBefore
     }
 
     /// Replaces the certificate of worker1 with one that is valid for a day, from this many seconds after now.
     private static func issue(
-        in folder: SecurityFolder, offset: Int = -60, process: String = "worker1",
+        in directory: SecurityDirectory, offset: Int = -60, process: String = "worker1",
         usage: String = "serverAuth, clientAuth", isSelfSigned: Bool = false
     ) throws {
         let start = Int(Date().timeIntervalSince1970) + offset
@@ -47,28 +47,28 @@ import Testing
                 "extendedKeyUsage = \(usage)", "subjectAltName = URI:\(ClusterCertificates.identity(process))",
             ],
             validity: start...start + 86_400)
-        try OpenSSL(directory: folder.path).issue(order, as: "worker1", isSelfSigned: isSelfSigned)
+        try OpenSSL(directory: directory.path).issue(order, as: "worker1", isSelfSigned: isSelfSigned)
     }
 
     @Test func `certificates are backdated, but never to before the one that they replace`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            let member = SecurityFolder.Member(name: "worker1", hosts: ["localhost"])
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            let member = SecurityDirectory.Member(name: "worker1", hosts: ["localhost"])
             func isBackdated(_ name: String) throws -> Bool {
-                try Self.start(of: name, in: folder) <= Int(Date().timeIntervalSince1970) - 3_600
+                try Self.start(of: name, in: directory) <= Int(Date().timeIntervalSince1970) - 3_600
             }
-            #expect(try folder.makeCertificate(member) && isBackdated("worker1") && isBackdated("ca"))
-            try Self.issue(in: folder, offset: -600)
-            let previous = try Self.start(of: "worker1", in: folder)
-            #expect(try folder.makeCertificate(member, anew: true))
-            #expect(try Self.start(of: "worker1", in: folder) == previous + 1)
-            try Self.issue(in: folder, offset: 86_000)
-            #expect(try folder.makeCertificate(member, anew: true) && isBackdated("worker1"))
+            #expect(try directory.makeCertificate(member) && isBackdated("worker1") && isBackdated("ca"))
+            try Self.issue(in: directory, offset: -600)
+            let previous = try Self.start(of: "worker1", in: directory)
+            #expect(try directory.makeCertificate(member, renewing: true))
+            #expect(try Self.start(of: "worker1", in: directory) == previous + 1)
+            try Self.issue(in: directory, offset: 86_000)
+            #expect(try directory.makeCertificate(member, renewing: true) && isBackdated("worker1"))
         }
     }
 
     @Test func `files that peers would reject do not replace working ones`() throws {
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let defects: [(String, (SecurityFolder) throws -> Void)] = [
+        let defects: [(String, (SecurityDirectory) throws -> Void)] = [
             ("is not valid until", { try Self.issue(in: $0, offset: 7_200) }),
             ("expired at", { try Self.issue(in: $0, offset: -200_000) }),
             ("does not identify worker1", { try Self.issue(in: $0, process: "worker2") }),
@@ -77,66 +77,66 @@ import Testing
             ("is not signed", { try Self.issue(in: $0, usage: "clientAuth") }),
             ("is not a valid private key", { try $0.write($0.read("ca.key"), to: "worker1.key") }),
         ]
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            let member = SecurityFolder.Member(name: "worker1", hosts: ["localhost"])
-            #expect(try folder.makeCertificate(member))
-            let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            let member = SecurityDirectory.Member(name: "worker1", hosts: ["localhost"])
+            #expect(try directory.makeCertificate(member))
+            let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
             for (message, spoil) in defects {
                 let working = certificates.client.certificateChain
-                try spoil(folder)
+                try spoil(directory)
                 #expect(!certificates.reload(logger) && certificates.client.certificateChain == working, "\(message)")
                 #expect(certificates.problem?.contains(message) == true, "\(message)")
-                #expect(try folder.makeCertificate(member, anew: true) && certificates.reload(logger))
+                #expect(try directory.makeCertificate(member, renewing: true) && certificates.reload(logger))
                 #expect(certificates.problem == nil && certificates.client.certificateChain != working)
             }
         }
     }
 
     @Test func `a process that started with rejected files takes any others`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            try Self.issue(in: folder, isSelfSigned: true)
-            let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
-            try Self.issue(in: folder, offset: 7_200)
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            try Self.issue(in: directory, isSelfSigned: true)
+            let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
+            try Self.issue(in: directory, offset: 7_200)
             #expect(certificates.reload(Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }))
             #expect(certificates.problem?.hasPrefix("uses a certificate that peers reject") == true)
         }
     }
 
     @Test func `a certificate covers its addresses in any form, and one label for a wildcard`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
             let hosts = ["DB1.example.com", "*.pods.example.com", "10.0.0.1", "fd00::1"]
-            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: hosts)))
+            #expect(try directory.makeCertificate(.init(name: "worker1", hosts: hosts)))
             let covered = ["db1.EXAMPLE.com", "a.pods.example.com", "10.0.0.1", "fd00:0:0::1"]
             let missing = ["10.0.0.2", "a.b.pods.example.com", "db1", "fd00::2", "pods.example.com"]
-            #expect(try folder.missingHosts(of: .init(name: "worker1", hosts: covered + missing)) == missing)
+            #expect(try directory.missingHosts(of: .init(name: "worker1", hosts: covered + missing)) == missing)
         }
     }
 
     @Test func `tls.crt is used only by a process without a certificate of its own name`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            #expect(try folder.makeCertificate(.init(name: "tls", hosts: ["localhost"])))
-            _ = try ClusterCertificates(folder: folder.path, name: "worker1")
-            try folder.write("not a certificate", to: "worker1.crt")
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            #expect(try directory.makeCertificate(.init(name: "tls", hosts: ["localhost"])))
+            _ = try ClusterCertificates(directory: directory.path, name: "worker1")
+            try directory.write("not a certificate", to: "worker1.crt")
             let error = #expect(throws: SecurityError.self) {
-                try ClusterCertificates(folder: folder.path, name: "worker1")
+                try ClusterCertificates(directory: directory.path, name: "worker1")
             }
-            #expect(error?.path == folder.path + "/worker1.crt")
+            #expect(error?.path == directory.path + "/worker1.crt")
         }
     }
 
     @Test func `a host name adds no identity to a certificate that has one`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: ["worker2.process.kv.invalid"])))
-            let certificate = try ClusterCertificates.certificates(folder.path + "/worker1.crt")[0]
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["worker2.process.kv.invalid"])))
+            let certificate = try ClusterCertificates.certificates(directory.path + "/worker1.crt")[0]
             #expect(ClusterCertificates.processes(in: certificate) == ["worker1"])
         }
     }
 
     @Test func `a key may have the group access that fsGroup adds`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
-            let (key, owner) = (folder.path + "/worker1.key", geteuid() == 0 ? 12_345 : geteuid())
-            #expect(chown(key, owner, getegid()) == 0 && chmod(key, 0o660) == 0 && chmod(folder.path, 0o2770) == 0)
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
+            let (key, owner) = (directory.path + "/worker1.key", geteuid() == 0 ? 12_345 : geteuid())
+            #expect(chown(key, owner, getegid()) == 0 && chmod(key, 0o660) == 0 && chmod(directory.path, 0o2770) == 0)
             #expect(try SecretFile.check(key, user: owner) == nil)
             #expect(chmod(key, 0o664) == 0)
             #expect(throws: SecurityError.self) { try SecretFile.check(key, user: owner) }
@@ -145,9 +145,9 @@ import Testing
 
     /// The owners and modes that Compose and Kubernetes give to secrets.
     @Test func `a key is taken as containers have it, and refused when its own user left it open`() throws {
-        try Self.withFolder { (folder: SecurityFolder) throws in
-            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
-            let key = folder.path + "/worker1.key"
+        try Self.withDirectory { (directory: SecurityDirectory) throws in
+            #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
+            let key = directory.path + "/worker1.key"
             let owner = geteuid() == 0 ? 12_345 : geteuid()
             #expect(chown(key, owner, getegid()) == 0)
             for mode in [0o600, 0o400] {
@@ -162,26 +162,26 @@ import Testing
                 #expect((remark != nil) == (mode == 0o644), "everybody may read it")
             }
             let missing = #expect(throws: SecurityError.self) {
-                try ClusterCertificates(folder: folder.path, name: "worker2")
+                try ClusterCertificates(directory: directory.path, name: "worker2")
             }
             #expect(missing?.description.contains("kv security init") == true)
         }
     }
 
     @Test(.timeLimit(.minutes(1))) func `a renewed certificate is taken over while the process runs`() async throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-certificates-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
-        try folder.makeAuthority(cluster: "test")
-        let member = SecurityFolder.Member(name: "worker1", hosts: ["localhost"])
-        #expect(try folder.makeCertificate(member))
-        let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-certificates-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
+        try directory.makeAuthority(cluster: "test")
+        let member = SecurityDirectory.Member(name: "worker1", hosts: ["localhost"])
+        #expect(try directory.makeCertificate(member))
+        let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
         let following = Task {
             await certificates.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         }
         defer { following.cancel() }
         #expect(certificates.renewedClient == nil)
-        #expect(try folder.makeCertificate(member, anew: true))
+        #expect(try directory.makeCertificate(member, renewing: true))
         while certificates.renewedClient == nil { try await Task.sleep(for: .milliseconds(50)) }
     }
 }

@@ -6,30 +6,30 @@ import Testing
 @testable import KVSecurity
 
 @Suite final class ClusterTokenTests {
-    private let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-ledger-\(UUID())")
+    private let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-ledger-\(UUID())")
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     private let secret = AccessToken(name: "app")
     private var entry: TokenFile.Entry { .init(secret, name: "app", rights: .write, prefix: nil) }
 
     init() throws {
-        try SecurityFolder(path: folder.path + "/.kv").create()
-        try TokenFile([entry]).write(to: folder.tokens)
+        try SecurityDirectory(path: directory.path + "/.kv").create()
+        try TokenFile([entry]).write(to: directory.tokens)
     }
 
-    deinit { try? FileManager.default.removeItem(atPath: folder.path) }
+    deinit { try? FileManager.default.removeItem(atPath: directory.path) }
 
     private func start() throws -> AccessControl {
-        let access = try AccessControl(path: folder.tokens)
-        try access.keepClusterTokens(inDataDirectory: folder.path)
+        let access = try AccessControl(path: directory.tokens)
+        try access.keepClusterTokens(inDataDirectory: directory.path)
         return access
     }
 
     private func rights(_ access: AccessControl) -> Grant.Rights? {
-        access.grantIfRight(authorization: "Bearer \(secret.text)")?.rights
+        access.grantIfValid(authorization: "Bearer \(secret.text)")?.rights
     }
 
     private func edit(_ access: AccessControl, _ text: String) throws {
-        try folder.write(text, to: "tokens.json")
+        try directory.write(text, to: "tokens.json")
         access.reload(logger: logger)
     }
 
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func deletingAnEntryIsPermanentOnceTokensAreShared(isShared: Bool) throws {
-        let (access, original) = (try start(), try folder.read("tokens.json"))
+        let (access, original) = (try start(), try directory.read("tokens.json"))
         if isShared { access.receive(TokenLedger()) }
         try edit(access, #"{"tokens": []}"#)
         #expect(rights(access) == nil)
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test func editsApplyButAnOlderFileChangesNothing() throws {
-        let (access, original) = (try start(), try folder.read("tokens.json"))
+        let (access, original) = (try start(), try directory.read("tokens.json"))
         access.receive(TokenLedger())
         try edit(access, original.replacing("write", with: "admin"))
         access.receive(TokenLedger(tokens: [entry.token]))
@@ -98,14 +98,14 @@ import Testing
 
     @Test func aFailedSaveIsReportedAndRetried() throws {
         let access = try start()
-        try FileManager.default.removeItem(atPath: folder.path + "/.kv")
+        try FileManager.default.removeItem(atPath: directory.path + "/.kv")
         access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
         access.saveClusterTokens(logger: logger)
         #expect(rights(access) == nil && !access.report.saved)
-        try SecurityFolder(path: folder.path + "/.kv").create()
+        try SecurityDirectory(path: directory.path + "/.kv").create()
         access.saveClusterTokens(logger: logger)
         #expect(access.report.saved)
-        try folder.write("{", to: ".kv/cluster-tokens.json")
+        try directory.write("{", to: ".kv/cluster-tokens.json")
         #expect(throws: SecurityError.self) { try self.start() }
     }
 }

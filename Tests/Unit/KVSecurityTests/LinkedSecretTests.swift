@@ -7,32 +7,32 @@ import Testing
 /// Kubernetes links each file of a secret into a directory, which it replaces as a whole when the secret changes.
 @Suite struct LinkedSecretTests {
     @Test(.timeLimit(.minutes(1))) func `tokens count and stop counting when the link is swapped`() async throws {
-        let folder = NSTemporaryDirectory() + "kv-linked-\(UUID())"
+        let directory = NSTemporaryDirectory() + "kv-linked-\(UUID())"
         let files = FileManager.default
-        defer { #expect(throws: Never.self) { try files.removeItem(atPath: folder) } }
+        defer { #expect(throws: Never.self) { try files.removeItem(atPath: directory) } }
         let token = AccessToken(name: "app")
         for (name, entries) in [
             ("old", []), ("new", [TokenFile.Entry(token, name: "app", rights: .write, prefix: nil)]),
         ] {
-            try files.createDirectory(atPath: "\(folder)/\(name)", withIntermediateDirectories: true)
-            try TokenFile(entries).write(to: "\(folder)/\(name)/tokens.json")
+            try files.createDirectory(atPath: "\(directory)/\(name)", withIntermediateDirectories: true)
+            try TokenFile(entries).write(to: "\(directory)/\(name)/tokens.json")
         }
         func link(_ name: String) throws {
-            try files.createSymbolicLink(atPath: "\(folder)/next", withDestinationPath: name)
-            #expect(rename("\(folder)/next", "\(folder)/data") == 0)
+            try files.createSymbolicLink(atPath: "\(directory)/next", withDestinationPath: name)
+            #expect(rename("\(directory)/next", "\(directory)/data") == 0)
         }
         try link("old")
-        try files.createSymbolicLink(atPath: "\(folder)/tokens.json", withDestinationPath: "data/tokens.json")
-        let access = try AccessControl(path: "\(folder)/tokens.json")
+        try files.createSymbolicLink(atPath: "\(directory)/tokens.json", withDestinationPath: "data/tokens.json")
+        let access = try AccessControl(path: "\(directory)/tokens.json")
         let following = Task { await access.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }) }
         defer { following.cancel() }
         let field = "Bearer \(token.text)"
-        #expect(access.grantIfRight(authorization: field) == nil)
+        #expect(access.grantIfValid(authorization: field) == nil)
         try link("new")
-        while access.grantIfRight(authorization: field) == nil { try await Task.sleep(for: .milliseconds(50)) }
-        let grant = try #require(access.grantIfRight(authorization: field))
-        #expect(access.isStillRight(authorization: field, grant))
+        while access.grantIfValid(authorization: field) == nil { try await Task.sleep(for: .milliseconds(50)) }
+        let grant = try #require(access.grantIfValid(authorization: field))
+        #expect(access.isStillValid(authorization: field, grant))
         try link("old")
-        while access.isStillRight(authorization: field, grant) { try await Task.sleep(for: .milliseconds(50)) }
+        while access.isStillValid(authorization: field, grant) { try await Task.sleep(for: .milliseconds(50)) }
     }
 }

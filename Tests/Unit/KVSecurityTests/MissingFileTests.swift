@@ -8,7 +8,7 @@ import Testing
         let name = "missing-\(UUID())"
         let absolute = "\(FileManager.default.currentDirectoryPath)/\(name)"
         let certificate = #expect(throws: SecurityError.self) {
-            try ClusterCertificates(folder: base + name, name: "a")
+            try ClusterCertificates(directory: base + name, name: "a")
         }
         #expect(certificate?.description.hasPrefix("\(absolute)/ca.crt: ") == true)
         let tokens = #expect(throws: SecurityError.self) { try TokenFile(path: base + name) }

@@ -5,24 +5,24 @@ import Testing
 @testable import KVSecurity
 
 @Suite struct RewrittenSecretTests {
-    private func withFolder(_ body: (SecurityFolder) throws -> Void) throws {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-rewritten-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
-        try body(folder)
+    private func withDirectory(_ body: (SecurityDirectory) throws -> Void) throws {
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-rewritten-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
+        try body(directory)
     }
 
     @Test(arguments: ["tokens.json", "worker1.key", "worker1.crt"])
     func `a rewritten file keeps its owner, group and mode`(_ name: String) throws {
-        try withFolder { (folder: SecurityFolder) throws in
-            try folder.makeAuthority(cluster: "test")
+        try withDirectory { (directory: SecurityDirectory) throws in
+            try directory.makeAuthority(cluster: "test")
             func write() throws {
-                try TokenFile().write(to: folder.tokens)
-                _ = try folder.makeCertificate(.init(name: "worker1", hosts: ["localhost"]), anew: true)
+                try TokenFile().write(to: directory.tokens)
+                _ = try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"]), renewing: true)
             }
             try write()
-            #expect(try SecretFile.inspect(folder.tokens).st_mode & 0o777 == 0o600)
-            let path = "\(folder.path)/\(name)"
+            #expect(try SecretFile.inspect(directory.tokens).st_mode & 0o777 == 0o600)
+            let path = "\(directory.path)/\(name)"
             let owner: uid_t = geteuid() == 0 ? 12_345 : geteuid()
             let group: gid_t = geteuid() == 0 ? 23_456 : getegid()
             #expect(chown(path, owner, group) == 0)
@@ -35,14 +35,14 @@ import Testing
     }
 
     @Test func `a failed reload is reported until one succeeds`() throws {
-        try withFolder { (folder: SecurityFolder) throws in
+        try withDirectory { (directory: SecurityDirectory) throws in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-            try TokenFile().write(to: folder.tokens)
-            let access = try AccessControl(path: folder.tokens)
-            try folder.write("{", to: "tokens.json")
+            try TokenFile().write(to: directory.tokens)
+            let access = try AccessControl(path: directory.tokens)
+            try directory.write("{", to: "tokens.json")
             access.reload(logger: logger)
             #expect(access.reloadError?.contains("tokens.json") == true)
-            try TokenFile().write(to: folder.tokens)
+            try TokenFile().write(to: directory.tokens)
             access.reload(logger: logger)
             #expect(access.reloadError == nil)
         }

@@ -7,7 +7,7 @@ import Testing
 /// When a node gives up the data of a backend that was replaced.
 @Suite struct BackendReplacementTests {
     private func obstacle(_ status: Int, _ body: String) -> String? {
-        BackendReplacement.obstacle(in: ServerAnswer(status: status, body: Array(body.utf8), headers: [:]))
+        BackendReplacement.obstacle(in: ServerResponse(status: status, body: Array(body.utf8), headers: [:]))
     }
 
     @Test func `the controller decides`() {
@@ -30,15 +30,15 @@ import Testing
 
     /// Waits with the test's own clock and responses. Each response takes a second.
     /// - Returns: the messages that were reported, and the number of responses until the wait ended.
-    private func wait(_ answers: [String?], proof: Duration) async throws -> (told: [String], asked: Int) {
+    private func wait(_ responses: [String?], proof: Duration) async throws -> (told: [String], asked: Int) {
         var now = ContinuousClock.now
         var told: [String] = []
         var asked = 0
-        try await BackendReplacement.awaitOthers(clearFor: proof) {
+        try await BackendReplacement.awaitOtherReplicas(clearFor: proof) {
             now
         } obstacle: {
             asked += 1
-            return asked <= answers.count ? answers[asked - 1] : nil
+            return asked <= responses.count ? responses[asked - 1] : nil
         } tell: {
             told.append($0)
         } pause: {
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test func `without an end to the obstacle the wait has none`() async {
-        let answers = [String?](repeating: "x", count: 200)
-        await #expect(throws: CancellationError.self) { try await wait(answers, proof: .zero) }
+        let responses = [String?](repeating: "x", count: 200)
+        await #expect(throws: CancellationError.self) { try await wait(responses, proof: .zero) }
     }
 }

@@ -54,10 +54,10 @@ import Testing
 
     private func setup(
         _ path: String, _ type: String, options: [String: OptionValue] = [:],
-        engines: [BackendFactory] = BackendRegistry.standard
+        factories: [BackendFactory] = BackendRegistry.standard
     ) -> BackendSetup {
         BackendSetup(
-            configuration: BackendConfiguration(type: type, path: path, options: options), engines: engines,
+            configuration: BackendConfiguration(type: type, path: path, options: options), factories: factories,
             partitions: 2, logger: Logger(label: "setup") { _ in SwiftLogNoOpLogHandler() })
     }
 
@@ -65,10 +65,10 @@ import Testing
     private func run(_ setup: BackendSetup, mayFail: Bool = false, _ body: (BackendChanger) throws -> Void) async throws
     {
         let previous = try setup.previousBackend()
-        let folder = try DataFolder(
+        let directory = try DataDirectory(
             path: setup.configuration.path, backendType: previous?.type ?? setup.configuration.type)
-        defer { folder.release() }
-        let changer = try await setup.open(in: folder, previous: previous, isController: true) { _ in ["note"] }
+        defer { directory.release() }
+        let changer = try await setup.open(in: directory, previous: previous, isController: true) { _ in ["note"] }
         changer.finishNow()
         #expect(mayFail || changer.change?.error == nil, "\(changer.change?.error ?? "")")
         try body(changer)
@@ -96,7 +96,7 @@ import Testing
     /// Half of the restarts go back to the previous type.
     @Test(arguments: [("lmdb", "file"), ("file", "sqlite")])
     func `a process killed at any step continues with all its data`(old: String, new: String) async throws {
-        let parent = try TestFolder(in: TestFolder.buildDirectory)
+        let parent = try TestDirectory(in: TestDirectory.buildDirectory)
         let path = "\(parent.path)/data"
         try await run(setup(path, old), fill)
         let images = Mutex<[String]>([])
@@ -110,7 +110,7 @@ import Testing
                 }
             }
         }
-        try await run(setup(path, new, engines: watched), check)
+        try await run(setup(path, new, factories: watched), check)
         #expect(images.withLock { $0.count } == 14, "each copy has a claim in 3 steps, 2 batches and a deletion")
         for (index, image) in images.withLock({ $0 }).enumerated() {
             let type = (index % 2 == 0) == (old == "lmdb") ? new : old
@@ -136,14 +136,14 @@ import Testing
     }
 
     @Test func `a user's files stay where they are`() async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "lmdb"), fill)
-        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/notes.txt"))
-        try FileManager.default.createDirectory(atPath: "\(folder.path)/backups", withIntermediateDirectories: false)
-        try await run(setup(folder.path, "sqlite"), check)
-        try await run(setup(folder.path, "lmdb"), check)
-        #expect(try names(folder.path) == [".backend-type", "backups", "data.mdb", "lock.mdb", "notes.txt"])
-        #expect(try String(contentsOfFile: "\(folder.path)/notes.txt", encoding: .utf8) == "mine")
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "lmdb"), fill)
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/notes.txt"))
+        try FileManager.default.createDirectory(atPath: "\(directory.path)/backups", withIntermediateDirectories: false)
+        try await run(setup(directory.path, "sqlite"), check)
+        try await run(setup(directory.path, "lmdb"), check)
+        #expect(try names(directory.path) == [".backend-type", "backups", "data.mdb", "lock.mdb", "notes.txt"])
+        #expect(try String(contentsOfFile: "\(directory.path)/notes.txt", encoding: .utf8) == "mine")
     }
 
     @Test(arguments: [("lmdb", "file", "notes.txt"), ("sqlite", "lmdb", "data.mdb")])
@@ -152,15 +152,15 @@ import Testing
     )
         async throws
     {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, old), fill)
-        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/\(name)"))
-        #expect(try await failure(setup(folder.path, new)).contains("also contains '\(name)'"))
-        #expect(try FolderMarker.type(of: folder.path) == old)
-        #expect(try String(contentsOfFile: "\(folder.path)/\(name)", encoding: .utf8) == "mine")
-        try FileManager.default.removeItem(atPath: "\(folder.path)/\(name)")
-        try await run(setup(folder.path, new), check)
-        #expect(try FolderMarker.type(of: folder.path) == new)
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, old), fill)
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/\(name)"))
+        #expect(try await failure(setup(directory.path, new)).contains("also contains '\(name)'"))
+        #expect(try FolderMarker.type(of: directory.path) == old)
+        #expect(try String(contentsOfFile: "\(directory.path)/\(name)", encoding: .utf8) == "mine")
+        try FileManager.default.removeItem(atPath: "\(directory.path)/\(name)")
+        try await run(setup(directory.path, new), check)
+        #expect(try FolderMarker.type(of: directory.path) == new)
     }
 
     /// Like a plugin, this backend does not declare which files are its own.
@@ -169,20 +169,20 @@ import Testing
     }
 
     @Test func `a file that is noticed only before the second copy leaves a directory that opens`() async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "sqlite", engines: opaque), fill)
-        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/notes.txt"))
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "sqlite", factories: opaque), fill)
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/notes.txt"))
         for _ in 0..<2 {
-            #expect(try await failure(setup(folder.path, "file", engines: opaque)).contains("'notes.txt'"))
-            #expect(try names(folder.path) == ["notes.txt"])
+            #expect(try await failure(setup(directory.path, "file", factories: opaque)).contains("'notes.txt'"))
+            #expect(try names(directory.path) == ["notes.txt"])
         }
-        try await run(setup(folder.path, "lmdb", engines: opaque), check)
-        #expect(try names(folder.path) == [".backend-type", "data.mdb", "lock.mdb", "notes.txt"])
+        try await run(setup(directory.path, "lmdb", factories: opaque), check)
+        #expect(try names(directory.path) == [".backend-type", "data.mdb", "lock.mdb", "notes.txt"])
     }
 
     @Test func `a store that cannot be deleted stops the change, but not the start`() async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "sqlite", engines: opaque), fill)
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "sqlite", factories: opaque), fill)
         let stubborn = opaque.map { factory in
             guard factory.type == "sqlite" else { return factory }
             return factory.opening { context throws(StorageError) in
@@ -190,17 +190,19 @@ import Testing
             }
         }
         for _ in 0..<2 {
-            let error = try await failure(setup(folder.path, "lmdb", engines: stubborn))
+            let error = try await failure(setup(directory.path, "lmdb", factories: stubborn))
             #expect(error.contains("cannot delete the previous backend's files"))
         }
-        for name in try names(folder.path) { try FileManager.default.removeItem(atPath: "\(folder.path)/\(name)") }
-        try await run(setup(folder.path, "lmdb"), check)
+        for name in try names(directory.path) {
+            try FileManager.default.removeItem(atPath: "\(directory.path)/\(name)")
+        }
+        try await run(setup(directory.path, "lmdb"), check)
     }
 
     @Test func `the data directory never holds a part of the records`() async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "sqlite"), fill)
-        let path = DataFolder.place(of: folder.path)
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "sqlite"), fill)
+        let path = DataDirectory.place(of: directory.path)
         let counts = Mutex<[UInt64]>([])
         let counting = BackendRegistry.standard.map { factory in
             factory.opening { context throws(StorageError) in
@@ -210,43 +212,44 @@ import Testing
                 return backend
             }
         }
-        try await run(setup(folder.path, "lmdb", engines: counting), check)
+        try await run(setup(directory.path, "lmdb", factories: counting), check)
         #expect(counts.withLock { $0 } == [6, 6])
     }
 
     @Test(arguments: ["lmdb", "sqlite", "file"])
     func `setting data aside moves only the backend's files`(type: String) async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, type), fill)
-        try FileManager.default.createDirectory(atPath: "\(folder.path)/backups", withIntermediateDirectories: false)
-        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/.notes"))
-        let aside = try setup(folder.path, type).setAside()
-        #expect(try names(folder.path) == [".kv-old-\(type)", ".notes", "backups"])
-        try await run(setup(folder.path, type)) { changer throws in #expect(try changer.backend.statistics().keys == 0)
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, type), fill)
+        try FileManager.default.createDirectory(atPath: "\(directory.path)/backups", withIntermediateDirectories: false)
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/.notes"))
+        let aside = try setup(directory.path, type).setAside()
+        #expect(try names(directory.path) == [".kv-old-\(type)", ".notes", "backups"])
+        try await run(setup(directory.path, type)) { changer throws in
+            #expect(try changer.backend.statistics().keys == 0)
         }
         try await run(setup(aside, type), check)
     }
 
     @Test func `the previous backend is opened with the options that it had`() async throws {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "sqlite", options: ["readers": .integer(2)]), fill)
-        #expect(try setup(folder.path, "lmdb").previousBackend()?.options == ["readers": .integer(2)])
-        #expect(try setup(folder.path, "sqlite").previousBackend() == nil)
-        let saved = { try String(contentsOfFile: "\(folder.path)/.kv/backend-options.json", encoding: .utf8) }
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "sqlite", options: ["readers": .integer(2)]), fill)
+        #expect(try setup(directory.path, "lmdb").previousBackend()?.options == ["readers": .integer(2)])
+        #expect(try setup(directory.path, "sqlite").previousBackend() == nil)
+        let saved = { try String(contentsOfFile: "\(directory.path)/.kv/backend-options.json", encoding: .utf8) }
         #expect(try saved().contains("readers"))
-        try await run(setup(folder.path, "lmdb"), check)
+        try await run(setup(directory.path, "lmdb"), check)
         #expect(try !saved().contains("readers"), "they may be secret, and are no longer needed")
     }
 
     @Test func `nothing is converted from an unavailable backend, to a volatile one, or with bad options`() async throws
     {
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        try await run(setup(folder.path, "sqlite"), fill)
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        try await run(setup(directory.path, "sqlite"), fill)
         let others = BackendRegistry.standard.filter { $0.type != "sqlite" }
-        #expect(try setup(folder.path, "lmdb", engines: others).previousBackend() == nil)
-        #expect(try setup(folder.path, "memory").previousBackend() == nil)
+        #expect(try setup(directory.path, "lmdb", factories: others).previousBackend() == nil)
+        #expect(try setup(directory.path, "memory").previousBackend() == nil)
         let error = #expect(throws: StorageError.self) {
-            try setup(folder.path, "lmdb", options: ["map_bytes": .string("plenty")]).previousBackend()
+            try setup(directory.path, "lmdb", options: ["map_bytes": .string("plenty")]).previousBackend()
         }
         #expect(error?.code == .invalid)
     }

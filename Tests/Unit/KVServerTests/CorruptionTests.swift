@@ -49,7 +49,7 @@ private func monitored(in path: String) throws -> MonitoredBackend {
     @Test func `crashes during writes are counted, and do not repeat forever`() async throws {
         let path = directory("\(getpid())")
         defer { try? FileManager.default.removeItem(atPath: path) }
-        try DataFolder(path: path, backendType: "file").release()
+        try DataDirectory(path: path, backendType: "file").release()
         for count in 1...MonitoredBackend.maximumCrashes {
             await #expect(processExitsWith: .failure) { try monitored(in: directory("\(getppid())")).apply([]) }
             try #require(try CorruptionMarker(dataDirectory: path).crashes() == count)
@@ -61,13 +61,13 @@ private func monitored(in path: String) throws -> MonitoredBackend {
     @Test func `repeated incidents keep the newest corrupt copies and all other old data`() throws {
         let path = directory(UUID().uuidString)
         defer { try? FileManager.default.removeItem(atPath: path) }
-        try DataFolder(path: path, backendType: "file").release()
-        let other = try DataFolder.setAside(path)
+        try DataDirectory(path: path, backendType: "file").release()
+        let other = try DataDirectory.setAside(path)
         let marker = CorruptionMarker(dataDirectory: path)
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         var kept: [String] = []
         for incident in 1...6 {
-            try DataFolder(path: path, backendType: "file").release()
+            try DataDirectory(path: path, backendType: "file").release()
             try DataQuarantine(path: path, logger: logger).moveData(reason: "\(incident)")
             #expect(try marker.reason() == nil)
             kept = try marker.quarantinedDirectories().map { copy in
@@ -80,6 +80,6 @@ private func monitored(in path: String) throws -> MonitoredBackend {
             }
         }
         #expect(kept.sorted() == ["4", "5", "6"])
-        #expect(try DataFolder.occupant(of: other) == "file")
+        #expect(try DataDirectory.occupant(of: other) == "file")
     }
 }

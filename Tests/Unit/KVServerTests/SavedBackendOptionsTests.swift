@@ -14,13 +14,13 @@ import Testing
     private static let builtIn: [String: OptionValue] = ["a": .integer(1), "b": .number(1)]
     private static let plugin: [String: OptionValue] = ["c": .string("x"), "d": .boolean(true)]
 
-    private let folder: TestFolder
-    private var file: URL { URL(filePath: folder.path + "/.kv/backend-options.json") }
-    private var saved: SavedBackendOptions { SavedBackendOptions(dataDirectory: folder.path) }
+    private let directory: TestDirectory
+    private var file: URL { URL(filePath: directory.path + "/.kv/backend-options.json") }
+    private var saved: SavedBackendOptions { SavedBackendOptions(dataDirectory: directory.path) }
 
     init() throws {
-        folder = try TestFolder()
-        try FileManager.default.createDirectory(atPath: folder.path + "/.kv", withIntermediateDirectories: false)
+        directory = try TestDirectory()
+        try FileManager.default.createDirectory(atPath: directory.path + "/.kv", withIntermediateDirectories: false)
     }
 
     @Test func `options are saved under the type, or under the marker of a plugin`() throws {

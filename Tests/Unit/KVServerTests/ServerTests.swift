@@ -10,7 +10,7 @@ import Testing
 /// A cluster inside an application, as the library's documentation shows it.
 @Suite struct ServerTests {
     /// A backend that only this test knows.
-    private static let engine: BackendFactory = {
+    private static let factory: BackendFactory = {
         let memory = BackendRegistry.standard.first { $0.type == "memory" }
         return BackendFactory(type: "own", summary: "an engine of one's own") { context throws(StorageError) in
             guard let memory else { throw StorageError(.unsupported, "there is no memory engine") }
@@ -19,22 +19,22 @@ import Testing
     }()
 
     private func withConfiguration(_ backend: String, _ body: (String, [Int]) async throws -> Void) async throws {
-        let folder = FileManager.default.temporaryDirectory.appending(path: "kv-embedded-\(UUID().uuidString)").path
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        defer { do { try FileManager.default.removeItem(atPath: folder) } catch { Issue.record(error) } }
+        let directory = FileManager.default.temporaryDirectory.appending(path: "kv-embedded-\(UUID().uuidString)").path
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        defer { do { try FileManager.default.removeItem(atPath: directory) } catch { Issue.record(error) } }
         let ports = try await freePorts(3)
         let text = """
             {
               "cluster": { "name": "embedded", "partitions": 4, "replication": { "replicas": 1 },
                 "allow_volatile_storage": true },
               "controller": { "listen": "127.0.0.1:\(ports[0])",
-                "backend": { "type": "file", "path": "\(folder)/controller" } },
+                "backend": { "type": "file", "path": "\(directory)/controller" } },
               "nodes": [{ "name": "one", "listen": "127.0.0.1:\(ports[1])", "peer_listen": "127.0.0.1:\(ports[2])",
-                "backend": { "type": "\(backend)", "path": "\(folder)/one" } }]
+                "backend": { "type": "\(backend)", "path": "\(directory)/one" } }]
             }
             """
-        try Data(text.utf8).write(to: URL(filePath: "\(folder)/cluster.json"))
-        try await body("\(folder)/cluster.json", ports)
+        try Data(text.utf8).write(to: URL(filePath: "\(directory)/cluster.json"))
+        try await body("\(directory)/cluster.json", ports)
     }
 
     private func freePorts(_ count: Int) async throws -> [Int] {
@@ -48,9 +48,9 @@ import Testing
         return ports
     }
 
-    @Test func `a node serves with an engine of one's own`() async throws {
+    @Test func `a node serves with a backend of one's own`() async throws {
         try await withConfiguration("own") { path, ports in
-            let server = try Server(configuration: path, engines: [Self.engine])
+            let server = try Server(configuration: path, engines: [Self.factory])
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await server.runController() }
                 group.addTask { try await server.runNode("one") }
@@ -62,12 +62,12 @@ import Testing
         }
     }
 
-    @Test func `an engine that nobody has, or two of one name, are refused with what to do`() async throws {
+    @Test func `a backend that nobody has, or two of one name, are refused with what to do`() async throws {
         try await withConfiguration("own") { path, _ in
             let unknown = #expect(throws: Server.Failure.self) { try Server(configuration: path) }
             #expect(unknown?.description.contains("own") == true)
             let twice = #expect(throws: Server.Failure.self) {
-                try Server(configuration: path, engines: [Self.engine, Self.engine])
+                try Server(configuration: path, engines: [Self.factory, Self.factory])
             }
             #expect(twice?.description == "two backends are registered with the type \"own\"")
         }

@@ -18,25 +18,25 @@ import Testing
 
     @Test func `operations behind a stalled one on their key never start`() async throws {
         let fixture = Fixture(.init(stalled: [key("a")]))
-        let answers = try await fixture.service.batch(
+        let responses = try await fixture.service.batch(
             [put("a"), put("a"), put("b"), .get(key("a"))], timeout: 1_000, as: .everything, lease: fixture.lease)
-        #expect(answers.map { $0?.outcome } == [Self.unknown, .refused(.timeout), .absent, .refused(.timeout)])
+        #expect(responses.map { $0?.outcome } == [Self.unknown, .refused(.timeout), .absent, .refused(.timeout)])
         #expect(fixture.operations == [put("a"), put("b")])
     }
 
     @Test func `stalled keys do not hold up the others`() async throws {
         let names = (0..<300).map { "k\($0)" }
         let fixture = Fixture(.init(stalled: Set(names.prefix(100).map(key))))
-        let answers = try await fixture.service.batch(
+        let responses = try await fixture.service.batch(
             names.map { put($0) }, timeout: 5_000, as: .everything, lease: fixture.lease)
-        #expect(answers.map { $0?.outcome } == names.indices.map { $0 < 100 ? Self.unknown : .absent })
+        #expect(responses.map { $0?.outcome } == names.indices.map { $0 < 100 ? Self.unknown : .absent })
     }
 
     @Test func `a read-only token keeps one window, and its other gets never start`() async throws {
         let keys = (0..<100).map { key("k\($0)") }
         let fixture = Fixture(.init(stalled: Set(keys)))
-        let answers = try await fixture.service.batch(
+        let responses = try await fixture.service.batch(
             keys.map(Operation.get), timeout: 1_000, as: Grant(name: "r", rights: .read), lease: fixture.lease)
-        #expect(answers.map { $0?.outcome } == keys.indices.map { $0 < 64 ? Self.unknown : .refused(.timeout) })
+        #expect(responses.map { $0?.outcome } == keys.indices.map { $0 < 64 ? Self.unknown : .refused(.timeout) })
     }
 }

@@ -40,12 +40,14 @@ final class RecordingNode: NodeService {
         }
     }
 
-    func submit(_ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void) {
+    func submit(
+        _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void
+    ) {
         if let key = operation.key, state.withLock({ $0.stalled.contains(key) }) {
             state.withLock { $0.operations.append(operation) }
             Task {
                 try await Task.sleep(for: .milliseconds(timeoutMilliseconds))
-                completion(Answer(outcome: .unknown(acked: 0, required: 2), leader: nil))
+                completion(OperationResult(outcome: .unknown(acked: 0, required: 2), leader: nil))
             }
             return
         }
@@ -58,7 +60,7 @@ final class RecordingNode: NodeService {
             }
             return $0.outcomes.count > 1 ? $0.outcomes.removeFirst() : $0.outcomes[0]
         }
-        completion(Answer(outcome: outcome, leader: name))
+        completion(OperationResult(outcome: outcome, leader: name))
     }
 
     func local(_ key: Key) async throws(StorageError) -> Record? { access().records[key] }
@@ -77,9 +79,9 @@ final class RecordingNode: NodeService {
         return reply
     }
 
-    func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
+    func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
         _ = access()
-        for _ in 0..<5 { try await tell(WatchNews(cursor: WatchCursor(bytes: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0])!)) }
+        for _ in 0..<5 { try await tell(WatchReport(cursor: WatchCursor(bytes: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0])!)) }
     }
 
     func replicas(of key: Key) async -> ReplicasReply {
@@ -91,7 +93,7 @@ final class RecordingNode: NodeService {
         var status = NodeStatus(
             name: name, id: nil, clusterName: "demo", mapEpoch: 1, backend: "memory", isReady: true, reasons: [],
             replicas: 1, leading: 1, leaderless: 0, connectedPeers: 0, peers: 0, keys: 0, bytesOnDisk: 0, bytesFree: 0,
-            overlayBytes: 0, journalDurable: 0, counters: [], backendFigures: [])
+            overlayBytes: 0, journalDurable: 0, counters: [], backendMetrics: [])
         status.conditions = state.withLock { $0.conditions }
         return status
     }
@@ -105,10 +107,10 @@ enum Entry: CaseIterable {
 struct Fixture {
     static let now: UInt64 = 1_000_000
 
-    private struct Receiver: AnswerReceiver {
+    private struct Receiver: ResultReceiver {
         let continuation: CheckedContinuation<Outcome, any Error>
 
-        func receive(_ answer: Answer, lease: MemoryLease?) { continuation.resume(returning: answer.outcome) }
+        func receive(_ result: OperationResult, lease: MemoryLease?) { continuation.resume(returning: result.outcome) }
     }
 
     let node: RecordingNode
@@ -144,7 +146,7 @@ struct Fixture {
         case .execute:
             return try await service.execute(
                 operation, keepsExpiry: keepsExpiry, timeout: timeout, as: grant, lease: lease
-            ).answer.outcome
+            ).result.outcome
         case .batch: return try await service.batch([operation], timeout: timeout, as: grant, lease: lease)[0]?.outcome
         case .then: return try await transact(then: [operation], timeout: timeout, as: grant)
         case .otherwise: return try await transact(otherwise: [operation], timeout: timeout, as: grant)
@@ -198,14 +200,14 @@ extension KeyService {
     /// The results of an ordered batch.
     func batch(
         _ operations: [Operation], timeout: Int, as grant: Grant, lease: MemoryLease
-    ) async throws(ServiceError) -> [Answer?] {
-        let result: Result<[Answer?], ServiceError> = await withCheckedContinuation { continuation in
+    ) async throws(ServiceError) -> [OperationResult?] {
+        let result: Result<[OperationResult?], ServiceError> = await withCheckedContinuation { continuation in
             do throws(ServiceError) {
                 try startBatch(operations, isOrdered: true, timeout: timeout, as: grant, lease: lease) { started in
                     do throws(ServiceError) {
                         try started.get().takeResults { results, _ in
                             continuation.resume(
-                                returning: .success(results.sorted { $0.index < $1.index }.map(\.answer)))
+                                returning: .success(results.sorted { $0.index < $1.index }.map(\.result)))
                         }
                     } catch {
                         continuation.resume(returning: .failure(error))

@@ -51,9 +51,9 @@ import Testing
     @Test func `a full batch response skips gets and still runs writes`() async throws {
         let fixture = Fixture(.init(outcomes: [.value(record(bytes: 2 << 20))]))
         let get = Operation.get(key("a"))
-        let answers = try await fixture.service.batch(
+        let responses = try await fixture.service.batch(
             [get, get, get, put("a")], timeout: 60_000, as: .everything, lease: fixture.lease)
-        #expect(answers.map { $0 != nil } == [true, true, false, true])
+        #expect(responses.map { $0 != nil } == [true, true, false, true])
         #expect(fixture.operations == [get, get, put("a")])
     }
 

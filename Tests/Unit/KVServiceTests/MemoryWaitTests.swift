@@ -7,7 +7,7 @@ import Testing
         let (holder, waiter) = (MemoryLease(budget), MemoryLease(budget))
         #expect(holder.reserve(1 << 20))
         #expect(!waiter.reserveIfFree(1 << 20) && budget.rejections == 0)
-        #expect(!waiter.reserve(1 << 20) && !waiter.add(1 << 20) && !waiter.hasRoom() && budget.rejections == 3)
+        #expect(!waiter.reserve(1 << 20) && !waiter.add(1 << 20) && !waiter.hasSpace() && budget.rejections == 3)
         holder.settle(at: 0)
         #expect(waiter.reserveIfFree(1 << 20))
     }

@@ -84,9 +84,9 @@ import Testing
         let newer = record(bytes: 2, sequence: 2)
         let fixture = Fixture(
             .init(outcomes: [.value(record()), .conditionFailed(current: version(2)), .value(newer), written]))
-        let answer = try await fixture.service.setExpiry(
+        let result = try await fixture.service.setExpiry(
             of: key("a"), to: 7, .none, timeout: 60_000, as: .everything, lease: fixture.lease)
-        #expect(answer.outcome == written)
+        #expect(result.outcome == written)
         #expect(fixture.operations.last == put("a", bytes: 2, expiresAt: 7, .version([version(2)])))
     }
 }

@@ -62,15 +62,15 @@ import Testing
     @Test func aSnapshotThatEndsAnywhereBeforeItsEndIsRefused() throws {
         let (bytes, _) = try write(make(12))
         for length in 0..<bytes.count { #expect(code(Array(bytes[..<length])) == .cutOff, "after \(length) bytes") }
-        #expect(code(bytes + [0]) == .damaged)
+        #expect(code(bytes + [0]) == .corrupt)
     }
 
     @Test func aFlippedBitIsNoticedWhereverItIs() throws {
         let (bytes, _) = try write(make(12))
         for position in bytes.indices {
-            var damaged = bytes
-            damaged[position] ^= 1 << UInt8(position % 8)
-            #expect(code(damaged) != nil, "at \(position)")
+            var corrupt = bytes
+            corrupt[position] ^= 1 << UInt8(position % 8)
+            #expect(code(corrupt) != nil, "at \(position)")
         }
     }
 
@@ -87,9 +87,9 @@ import Testing
         try #require(frames.count >= 4)
         func joined(_ frames: [ArraySlice<UInt8>]) -> [UInt8] { Array(bytes.prefix(8)) + frames.joined() }
         #expect(code(joined(frames)) == nil)
-        #expect(code(joined([frames[0]] + frames[2...])) == .damaged)
-        #expect(code(joined([frames[0], frames[2], frames[1]] + frames[3...])) == .damaged)
-        #expect(code(joined(frames + [frames[1]])) == .damaged)
+        #expect(code(joined([frames[0]] + frames[2...])) == .corrupt)
+        #expect(code(joined([frames[0], frames[2], frames[1]] + frames[3...])) == .corrupt)
+        #expect(code(joined(frames + [frames[1]])) == .corrupt)
     }
 
     @Test func contentDependsOnKeysAndValuesAlone() throws {
@@ -113,6 +113,6 @@ import Testing
         #expect(code([]) == .cutOff)
         var (bytes, _) = try write([])
         bytes.replaceSubrange(9..<13, with: [0xFF, 0xFF, 0xFF, 0x7F])
-        #expect(code(bytes) == .damaged)
+        #expect(code(bytes) == .corrupt)
     }
 }

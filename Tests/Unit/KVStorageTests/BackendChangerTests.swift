@@ -80,8 +80,8 @@ extension FakeBackend.Content {
 private final class World: @unchecked Sendable {
     static let partitions = 3
 
-    let place: TestFolder
-    let folder: DataFolder
+    let place: TestDirectory
+    let directory: DataDirectory
     let stores = Stores()
     let model = FakeBackend()
     let changer: BackendChanger
@@ -90,9 +90,9 @@ private final class World: @unchecked Sendable {
     private var sequence: UInt64 = 0
 
     init(seed: UInt64 = 1, disk: any StorageDisk = SystemDisk(), reserveBytes: Int = 0, converts: Bool = true) throws {
-        place = try TestFolder()
+        place = try TestDirectory()
         random = SplitMix64(seed: seed)
-        folder = try DataFolder(path: place.path, backendType: "old", disk: disk, newIdentity: 7)
+        directory = try DataDirectory(path: place.path, backendType: "old", disk: disk, newIdentity: 7)
         func choice(_ type: String, _ stores: Stores) -> BackendChanger.Choice {
             BackendChanger.Choice(type: type, name: type) { stores.open($0) }
         }
@@ -102,7 +102,7 @@ private final class World: @unchecked Sendable {
         settings.reserveBytes = reserveBytes
         changer = BackendChanger(
             stores.open(place.path), as: choice("old", stores), changingTo: converts ? choice("new", stores) : nil,
-            in: folder,
+            in: directory,
             settings: settings)
         for _ in 0..<15 { try flush(wipes: false) }
     }
@@ -130,13 +130,14 @@ private final class World: @unchecked Sendable {
             return StorageOperation.metadata(
                 .partition(partition), StorageCheckpoint.digestName, DigestCodec.encode(digest))
         }
-        let checkpoint = StorageCheckpoint(position: sequence, folder: 7, seed: digestSeed, partitions: Self.partitions)
+        let checkpoint = StorageCheckpoint(
+            position: sequence, directory: 7, seed: digestSeed, partitions: Self.partitions)
         return digests + [.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)]
     }
 
     /// Takes the steps of a copy to the staging directory, with `between` after each.
     func stage(between: () throws -> Void) throws {
-        let (backend, path) = (changer.backend, folder.stagingPath)
+        let (backend, path) = (changer.backend, directory.stagingPath)
         try backend.beginCopy(
             to: stores.open(path), partitions: Self.partitions, limits: FlushJob.Limits(operations: 3, bytes: 1 << 10))
         while true {
@@ -144,7 +145,7 @@ private final class World: @unchecked Sendable {
             case .copied: try backend.reopenCopy { stores.open(path) }
             case .verified:
                 let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
-                    try folder.switchPlace(toBackend: "new")
+                    try directory.switchPlace(toBackend: "new")
                 }
                 if previous != nil { return }
             default: try backend.withCopy { copy throws(StorageError) in try copy.step() }
@@ -171,13 +172,13 @@ private final class World: @unchecked Sendable {
 
     /// The type in the marker on disk, and whether the place that it names has exactly the model's content.
     func stored() throws -> (type: String?, isComplete: Bool) {
-        let path = try DataFolder.backendPath(of: place.path)
+        let path = try DataDirectory.backendPath(of: place.path)
         let store = try #require(stores.stores.withLock { $0[path] })
         let (found, wanted) = (store.state.withLock { $0.content }, model.state.withLock { $0.content })
         let isComplete =
             found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty }
             && found.unclaimedMetadata == wanted.metadata
-        return (try DataFolder.occupant(of: place.path), isComplete)
+        return (try DataDirectory.occupant(of: place.path), isComplete)
     }
 }
 
@@ -196,7 +197,7 @@ private final class World: @unchecked Sendable {
         try world.changer.backend.close()
         #expect(try world.stored() == ("new", true))
         #expect(world.stores.paths == [world.place.path])
-        #expect(!FileManager.default.fileExists(atPath: world.folder.stagingPath))
+        #expect(!FileManager.default.fileExists(atPath: world.directory.stagingPath))
     }
 
     /// Without a thread, so that a seed always gives the same interleaving.
@@ -230,7 +231,7 @@ private final class World: @unchecked Sendable {
     @Test(arguments: Fault.allCases, [false, true])
     func `a faulty copy is deleted instead of its source, and the retry succeeds`(fault: Fault, isSecond: Bool) throws {
         let world = try World()
-        let faulty = isSecond ? [world.folder.returningPath, world.place.path] : [world.folder.stagingPath]
+        let faulty = isSecond ? [world.directory.returningPath, world.place.path] : [world.directory.stagingPath]
         world.stores.filter.withLock { filter in
             filter = { path, batch throws(StorageError) in
                 guard faulty.contains(path) else { return batch }
@@ -248,7 +249,7 @@ private final class World: @unchecked Sendable {
         #expect(world.changer.change?.error?.contains(fault == .isFull ? "full" : "differs") == true)
         try world.flush()
         #expect(try world.stored() == (isSecond ? "new" : "old", true))
-        #expect(world.stores.paths == [world.folder.backendPath])
+        #expect(world.stores.paths == [world.directory.backendPath])
 
         world.stores.filter.withLock { $0 = nil }
         world.changer.compact(id: 1)
@@ -270,7 +271,7 @@ private final class World: @unchecked Sendable {
     @Test func `a corrupt record is not copied as if it were absent`() throws {
         let world = try World()
         let source = try #require(world.stores.stores.withLock { $0[world.place.path] })
-        source.state.withLock { $0.damaged = Set($0.content.records.values.flatMap(\.keys).sorted().suffix(1)) }
+        source.state.withLock { $0.corrupt = Set($0.content.records.values.flatMap(\.keys).sorted().suffix(1)) }
         world.changer.finishNow()
         #expect(world.changer.change?.error?.hasPrefix("damaged") == true)
         #expect(try world.stored() == ("old", true))
@@ -288,7 +289,7 @@ private final class World: @unchecked Sendable {
         world.changer.finishNow()
         #expect(world.changer.change?.error?.contains("do not match their digest") == true)
         #expect(world.stores.paths == [world.place.path])
-        #expect(try DataFolder.occupant(of: world.place.path) == "old")
+        #expect(try DataDirectory.occupant(of: world.place.path) == "old")
     }
 
     @Test func `a copy is verified again when the seed of the digests changes`() throws {
@@ -303,7 +304,7 @@ private final class World: @unchecked Sendable {
     @Test(arguments: [(true, "already has data"), (false, "outside its directory")])
     func `a backend whose copy shares its data is neither copied nor destroyed`(converts: Bool, reason: String) throws {
         let world = try World(converts: converts)
-        world.stores.stores.withLock { $0[world.folder.stagingPath] = $0[world.place.path] }
+        world.stores.stores.withLock { $0[world.directory.stagingPath] = $0[world.place.path] }
         if !converts { world.changer.compact(id: 1) }
         world.changer.finishNow()
         #expect(world.changer.change?.error?.contains(reason) == true)
@@ -312,10 +313,10 @@ private final class World: @unchecked Sendable {
 
     @Test func `the records of an interrupted copy in a named store are dropped`() throws {
         let (world, named) = (try World(), FakeBackend())
-        try StoreOwnership(of: named, partitions: 0).claim(for: world.folder.identity)
+        try StoreOwnership(of: named, partitions: 0).claim(for: world.directory.identity)
         let key = try Key("deleted since")
         try named.apply([.put(key.partition(of: World.partitions), key, Record(key: key, version: .zero, value: [1]))])
-        world.stores.stores.withLock { $0[world.folder.stagingPath] = named }
+        world.stores.stores.withLock { $0[world.directory.stagingPath] = named }
         world.changer.finishNow()
         #expect(try world.stored() == ("new", true), "\(world.changer.change?.error ?? "")")
     }
@@ -324,7 +325,7 @@ private final class World: @unchecked Sendable {
         let world = try World(reserveBytes: 1 << 60)
         world.changer.finishNow()
         #expect(world.changer.change?.error?.contains("MiB more free disk space") == true)
-        #expect(!FileManager.default.fileExists(atPath: world.folder.stagingPath))
+        #expect(!FileManager.default.fileExists(atPath: world.directory.stagingPath))
         #expect(try world.stored() == ("old", true))
     }
 
@@ -368,7 +369,7 @@ private final class World: @unchecked Sendable {
         }
         let moments = Moments()
         let disk = SimulatedDisk(observe: moments.add)
-        disk.state.withLock { $0.room = DiskRoom(total: 1 << 40, bytes: 1 << 40, files: 1 << 20) }
+        disk.state.withLock { $0.space = DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 1 << 20) }
         let world = try World(disk: disk)
         moments.stores.withLock { $0 = world.stores }
         world.changer.finishNow()
@@ -379,16 +380,17 @@ private final class World: @unchecked Sendable {
         var (randomness, places) = (Randomness(1), Set<String>())
         for (moment, stores) in moments.all.withLock({ $0 }) {
             for image in moment.crashes(drawn: 4, &randomness) {
-                let folders = ["old", "new"].compactMap {
-                    try? DataFolder(path: world.place.path, backendType: $0, disk: SimulatedDisk(image), newIdentity: 8)
+                let directories = ["old", "new"].compactMap {
+                    try? DataDirectory(
+                        path: world.place.path, backendType: $0, disk: SimulatedDisk(image), newIdentity: 8)
                 }
-                try #require(folders.count == 1)
-                let path = folders[0].backendPath
+                try #require(directories.count == 1)
+                let path = directories[0].backendPath
                 let found = try #require(stores[path], "the store in \(path) was deleted").state.withLock { $0.content }
-                #expect(image.names[path] == .folder)
+                #expect(image.names[path] == .directory)
                 #expect(found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty })
                 #expect(found.unclaimedMetadata == wanted.metadata)
-                places.insert("\(folders[0].currentMark.type) \(path)")
+                places.insert("\(directories[0].currentMark.type) \(path)")
             }
         }
         #expect(places.count == 3, "before, between and after the two copies")
@@ -397,7 +399,7 @@ private final class World: @unchecked Sendable {
     @Test func `a compaction runs once for each request, and keeps a level that was raised`() throws {
         let world = try World()
         world.changer.finishNow()
-        try world.folder.replaceMark {
+        try world.directory.replaceMark {
             $0.level = 8
         } write: { bytes, path throws(StorageError) in
             try FileReplacement.write(bytes, to: path)
@@ -409,6 +411,6 @@ private final class World: @unchecked Sendable {
         }
         #expect(world.changer.change?.isCompaction == true)
         #expect(try world.stored() == ("new", true))
-        #expect(try DataFolder.level(of: world.place.path) == 8)
+        #expect(try DataDirectory.level(of: world.place.path) == 8)
     }
 }

@@ -9,25 +9,25 @@ import Testing
 
 /// The space that is reserved for a full disk.
 @Suite(.timeLimit(.minutes(1))) struct BallastTests {
-    private static let roomy = DiskRoom(total: 1 << 40, bytes: 1 << 40, files: 1 << 20)
+    private static let spacious = DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 1 << 20)
 
     private func pieces(_ disk: SimulatedDisk) throws -> Int {
         try disk.names(in: "/data/.kv/ballast").count
     }
 
-    private func folder(_ disk: SimulatedDisk) throws -> DataFolder {
-        try DataFolder(path: "/data", backendType: "fake", disk: disk, newIdentity: 7)
+    private func directory(_ disk: SimulatedDisk) throws -> DataDirectory {
+        try DataDirectory(path: "/data", backendType: "fake", disk: disk, newIdentity: 7)
     }
 
     @Test func `it takes real room, gives it up piece by piece, and takes it again`() throws {
-        let place = try TestFolder(isCreated: false)
-        let folder = try DataFolder(path: place.path, backendType: "fake")
+        let place = try TestDirectory(isCreated: false)
+        let directory = try DataDirectory(path: place.path, backendType: "fake")
         let files = { () -> [String] in
             try FileManager.default.contentsOfDirectory(atPath: "\(place.path)/.kv/ballast").map {
                 "\(place.path)/.kv/ballast/\($0)"
             }
         }
-        folder.ballast.fill()
+        directory.ballast.fill()
         var blocks = 0
         for file in try files() {
             var status = stat()
@@ -35,54 +35,54 @@ import Testing
             blocks += Int(status.st_blocks)
         }
         #expect(blocks * 512 >= 8 << 20)
-        #expect(!folder.ballast.isShort)
+        #expect(!directory.ballast.isShort)
         var given = 0
-        while folder.ballast.give() { given += 1 }
-        #expect(given == 8 && folder.ballast.isShort)
+        while directory.ballast.give() { given += 1 }
+        #expect(given == 8 && directory.ballast.isShort)
         #expect(try files().isEmpty)
-        folder.ballast.fill()
-        #expect(try files().count == 32 && !folder.ballast.isShort)
+        directory.ballast.fill()
+        #expect(try files().count == 32 && !directory.ballast.isShort)
     }
 
     @Test("small disks keep less", arguments: [(24, 6), (8, 4), (64, 16), (100_000, 32)])
     func sizes(megabytes: Int, count: Int) throws {
         let disk = SimulatedDisk()
         let bytes = UInt64(megabytes) << 20
-        disk.state.withLock { $0.room = DiskRoom(total: bytes, bytes: bytes, files: 1000) }
-        let folder = try folder(disk)
-        folder.ballast.fill()
+        disk.state.withLock { $0.space = DiskSpace(total: bytes, bytes: bytes, files: 1000) }
+        let directory = try directory(disk)
+        directory.ballast.fill()
         #expect(try pieces(disk) == count)
         // Values get at most half of the ballast, and deletes get all of it.
-        while folder.ballast.give(keepingHalf: true) {}
+        while directory.ballast.give(keepingHalf: true) {}
         #expect(try pieces(disk) == count / 2)
-        while folder.ballast.give() {}
+        while directory.ballast.give() {}
         #expect(try pieces(disk) == 0)
     }
 
     @Test func `it is not made while the disk has little, and says so until it is`() throws {
         let disk = SimulatedDisk()
-        disk.state.withLock { $0.room = Self.roomy }
-        let folder = try folder(disk)
-        folder.ballast.fill()
-        #expect(folder.ballast.give())
-        for room in [
-            DiskRoom(total: 1 << 40, bytes: 9 << 20, files: 1 << 20),
-            DiskRoom(total: 1 << 40, bytes: 1 << 40, files: 9),
+        disk.state.withLock { $0.space = Self.spacious }
+        let directory = try directory(disk)
+        directory.ballast.fill()
+        #expect(directory.ballast.give())
+        for space in [
+            DiskSpace(total: 1 << 40, bytes: 9 << 20, files: 1 << 20),
+            DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 9),
         ] {
-            disk.state.withLock { $0.room = room }
-            folder.ballast.fill()
-            #expect(folder.ballast.isShort)
+            disk.state.withLock { $0.space = space }
+            directory.ballast.fill()
+            #expect(directory.ballast.isShort)
         }
         // Reusable space inside the backend's files counts too.
-        folder.ballast.fill(reusable: 64 << 20)
-        #expect(!folder.ballast.isShort)
+        directory.ballast.fill(reusable: 64 << 20)
+        #expect(!directory.ballast.isShort)
         #expect(try pieces(disk) == 28)
     }
 
     /// The journal's spare files are missing, so everything that a start creates needs inodes from the ballast.
     @Test func `a disk without inodes opens, takes deletes, and recovers`() throws {
         let disk = SimulatedDisk()
-        disk.state.withLock { $0.room = Self.roomy }
+        disk.state.withLock { $0.space = Self.spacious }
         let backend = FakeBackend()
         let events = EventQueue()
         let first = try CrashChecker.open(disk, backend, events)
@@ -91,10 +91,10 @@ import Testing
         for key in [kept, gone] { first.put(partition, key, record(key, 1, "value"), replacing: nil) }
         first.commit()
         first.journal.runWhileBusy()
-        first.folder.ballast.fill()
+        first.directory.ballast.fill()
         first.abandon()
         disk.state.withLock {
-            $0.room = DiskRoom(total: 1 << 40, bytes: 0, files: 0)
+            $0.space = DiskSpace(total: 1 << 40, bytes: 0, files: 0)
             $0.filesLeft = 0
         }
         let storage = try CrashChecker.open(disk, backend.reopened(), events)
@@ -106,10 +106,10 @@ import Testing
         while let event = events.next() { storage.handle(event) }
         #expect(storage.durable == storage.appended)
         disk.state.withLock {
-            $0.room = Self.roomy
+            $0.space = Self.spacious
             $0.filesLeft = nil
         }
-        storage.folder.ballast.fill()
+        storage.directory.ballast.fill()
         #expect(storage.degradation == nil && !storage.isDiskLow)
         storage.abandon()
     }
@@ -121,7 +121,7 @@ import Testing
         var sequence: UInt64 = 0
         /// Flushes with this much free space, and returns how many values of 64 KiB are accepted afterwards.
         func accepted(withFreeBytes bytes: UInt64) throws -> Int {
-            disk.state.withLock { $0.room = DiskRoom(total: 16 << 20, bytes: bytes, files: 1_000) }
+            disk.state.withLock { $0.space = DiskSpace(total: 16 << 20, bytes: bytes, files: 1_000) }
             storage.tick(nowMilliseconds: 1_000 * sequence)
             storage.commit()
             storage.journal.runWhileBusy()
@@ -147,12 +147,12 @@ import Testing
 
     @Test func `a flush of deletes gets room, and deletes are taken meanwhile`() throws {
         let disk = SimulatedDisk()
-        disk.state.withLock { $0.room = Self.roomy }
+        disk.state.withLock { $0.space = Self.spacious }
         let backend = FakeBackend()
         let events = EventQueue()
         let storage = try CrashChecker.open(disk, backend, events)
-        storage.folder.ballast.fill()
-        disk.state.withLock { $0.room = DiskRoom(total: 1 << 40, bytes: 0, files: 0) }
+        storage.directory.ballast.fill()
+        disk.state.withLock { $0.space = DiskSpace(total: 1 << 40, bytes: 0, files: 0) }
         backend.state.withLock { $0.failures = [SimulatedDisk.full, SimulatedDisk.full] }
         let key = try Key("gone")
         storage.put(PartitionID(0), key, record(key, 1, nil), replacing: nil)
@@ -170,10 +170,10 @@ import Testing
 
     @Test func `a large transaction record leaves half of it to deletes`() throws {
         let (disk, backend, events) = (SimulatedDisk(), FakeBackend(), EventQueue())
-        disk.state.withLock { $0.room = Self.roomy }
+        disk.state.withLock { $0.space = Self.spacious }
         let storage = try CrashChecker.open(disk, backend, events)
         defer { storage.abandon() }
-        storage.folder.ballast.fill()
+        storage.directory.ballast.fill()
         backend.state.withLock { $0.failures = Array(repeating: SimulatedDisk.full, count: 20) }
         let key = try Key("large")
         let write = KeyRecord(key: key, record: record(key, 1, String(repeating: "v", count: 300 << 10)))
@@ -217,26 +217,26 @@ import Testing
 
     @Test func `it takes nothing from a quota that has no room for it twice`() throws {
         let disk = SimulatedDisk()
-        let folder = try folder(disk)
+        let directory = try directory(disk)
         disk.state.withLock {
-            $0.room = Self.roomy
+            $0.space = Self.spacious
             $0.filesLeft = 50
         }
-        folder.ballast.fill()
+        directory.ballast.fill()
         #expect(try pieces(disk) == 0)
         #expect(disk.state.withLock { $0.filesLeft } == 50)
         disk.state.withLock { $0.filesLeft = 64 }
-        folder.ballast.fill()
+        directory.ballast.fill()
         #expect(try pieces(disk) == 32)
     }
 
     @Test func `a disk that fills up again before the ballast is restored is reported as full`() throws {
         let disk = SimulatedDisk()
-        disk.state.withLock { $0.room = Self.roomy }
-        let ballast = try folder(disk).ballast
+        disk.state.withLock { $0.space = Self.spacious }
+        let ballast = try directory(disk).ballast
         ballast.fill()
         while ballast.give(keepingHalf: true) {}
-        disk.state.withLock { $0.room.bytes = 0 }
+        disk.state.withLock { $0.space.bytes = 0 }
         ballast.fill(reusable: 16 << 20)
         #expect(!ballast.isShort && !ballast.isHalved)
         #expect(!ballast.give(keepingHalf: true))
@@ -245,18 +245,18 @@ import Testing
 
     @Test func `a shortage outlives the process`() throws {
         let disk = SimulatedDisk()
-        disk.state.withLock { $0.room = Self.roomy }
-        let first = try folder(disk)
+        disk.state.withLock { $0.space = Self.spacious }
+        let first = try directory(disk)
         first.ballast.fill()
         while first.ballast.give(keepingHalf: true) {}
         first.release()
-        disk.state.withLock { $0.room.bytes = 0 }
-        let second = try folder(disk)
+        disk.state.withLock { $0.space.bytes = 0 }
+        let second = try directory(disk)
         #expect(second.ballast.isShort && second.ballast.isHalved)
         #expect(first.ballast.usedBytes == 4 << 20 && second.ballast.usedBytes == 4 << 20)
         second.release()
-        disk.state.withLock { $0.room.bytes = 1 << 40 }
-        let third = try folder(disk)
+        disk.state.withLock { $0.space.bytes = 1 << 40 }
+        let third = try directory(disk)
         #expect(!third.ballast.isShort && !third.ballast.isHalved)
         #expect(third.ballast.usedBytes == 0)
         #expect(try pieces(disk) == 32)
@@ -280,9 +280,10 @@ import Testing
         storage.abandon()
     }
 
-    private func journal(_ folder: DataFolder) throws -> (Journal, entries: Int) {
+    private func journal(_ directory: DataDirectory) throws -> (Journal, entries: Int) {
         var entries = 0
-        let found = try JournalRecovery(files: folder.journal, folder: 7, segmentBytes: 1 << 20, applied: 0) { _, _ in
+        let found = try JournalRecovery(files: directory.journal, directory: 7, segmentBytes: 1 << 20, applied: 0) {
+            _, _ in
             entries += 1
         }
         return (try Journal(found, segmentBytes: 1 << 20), entries)
@@ -298,37 +299,37 @@ import Testing
 
     /// Simulates a disk whose remaining space another process has taken.
     @Test func `the journal goes on in a short segment where a whole one has no room`() throws {
-        let place = try TestFolder(isCreated: false)
+        let place = try TestDirectory(isCreated: false)
         let disk = TightDisk(limit: 512 << 10)
-        let folder = try DataFolder(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
-        let (first, _) = try journal(folder)
+        let directory = try DataDirectory(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
+        let (first, _) = try journal(directory)
         #expect(first.bytes == 128 << 10)
         try write(1, to: first)
-        let (second, entries) = try journal(folder)
+        let (second, entries) = try journal(directory)
         #expect(entries == 1 && second.durable == 1)
         second.close()
     }
 
     @Test func `a start takes the room that the last segment did not need`() throws {
-        let place = try TestFolder(isCreated: false)
+        let place = try TestDirectory(isCreated: false)
         let disk = TightDisk(limit: (1 << 20) + (64 << 10))
-        let folder = try DataFolder(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
-        try write(1, to: try journal(folder).0)
-        let (second, entries) = try journal(folder)
+        let directory = try DataDirectory(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
+        try write(1, to: try journal(directory).0)
+        let (second, entries) = try journal(directory)
         #expect(entries == 1 && second.segmentCount == 2)
         // All of that space, minus a short segment for partly used blocks.
         let unusedKibibytes = 2_048 - Int(second.bytes >> 10)
         #expect(128...136 ~= unusedKibibytes)
         try write(2, to: second)
         // Files with holes get all their space allocated again before they are written.
-        let (third, found) = try journal(folder)
+        let (third, found) = try journal(directory)
         #expect(found == 2)
         try third.release(upTo: 2)
         try third.empty(applied: 2)
         third.close()
-        let last = try #require(try folder.journal.names().filter { $0.hasPrefix("segment-") }.max())
+        let last = try #require(try directory.journal.names().filter { $0.hasPrefix("segment-") }.max())
         var status = stat()
-        #expect(stat("\(folder.journal.path)/\(last)", &status) == 0)
+        #expect(stat("\(directory.journal.path)/\(last)", &status) == 0)
         #expect(Int(status.st_blocks) * 512 >= 1 << 20)
     }
 }
@@ -341,22 +342,24 @@ private struct TightDisk: StorageDisk {
     init(limit: Int) { self.limit = limit }
 
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
-        let folder = String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex))
+        let directory = String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex))
         var used = 0
-        for name in try disk.names(in: folder) {
+        for name in try disk.names(in: directory) {
             var status = stat()
-            if stat("\(folder)/\(name)", &status) == 0 { used += Int(status.st_blocks) * 512 }
+            if stat("\(directory)/\(name)", &status) == 0 { used += Int(status.st_blocks) * 512 }
         }
         guard used + length <= limit else { throw SimulatedDisk.full }
         return try disk.create(path, length: length)
     }
-    func makeFolder(_ path: String) throws(StorageError) -> FolderCreation { try disk.makeFolder(path) }
-    func permissions(ofFolder path: String) throws(StorageError) -> UInt32? { try disk.permissions(ofFolder: path) }
-    func names(in folder: String) throws(StorageError) -> [String] { try disk.names(in: folder) }
+    func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation { try disk.makeDirectory(path) }
+    func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
+        try disk.permissions(ofDirectory: path)
+    }
+    func names(in directory: String) throws(StorageError) -> [String] { try disk.names(in: directory) }
     func open(_ path: String) throws(StorageError) -> any StorageFile { try disk.open(path) }
     func rename(_ path: String, to new: String) throws(StorageError) { try disk.rename(path, to: new) }
     func remove(_ path: String) throws(StorageError) { try disk.remove(path) }
-    func syncFolder(_ path: String) throws(StorageError) { try disk.syncFolder(path) }
-    func room(in folder: String) throws(StorageError) -> DiskRoom { try disk.room(in: folder) }
+    func syncDirectory(_ path: String) throws(StorageError) { try disk.syncDirectory(path) }
+    func space(in directory: String) throws(StorageError) -> DiskSpace { try disk.space(in: directory) }
     func lock(_ path: String) throws(StorageError) -> any StorageLock { try disk.lock(path) }
 }

@@ -21,22 +21,24 @@ import Testing
         #expect(ConversionNote(text) == nil)
     }
 
-    @Test func `a damaged note of a folder that was given up for another stops the call that would finish it`() throws {
+    @Test func `a corrupt note of a directory that was given up for another stops the call that would finish it`()
+        throws
+    {
         let world = try ConversionWorld()
         try world.convert()
-        try world.write("x", DataFolder.convertingName, in: world.new.path)
+        try world.write("x", DataDirectory.convertingName, in: world.new.path)
         let before = world.listing(world.new.path)
         #expect(code { try world.convert() } == .damaged)
         #expect(world.listing(world.new.path) == before)
     }
 
     @Test(arguments: ["../x", ".kv-old-x/../..", "", "elsewhere", ".kv"])
-    func `a damaged note of what is set aside moves nothing`(text: String) throws {
+    func `a corrupt note of what is set aside moves nothing`(text: String) throws {
         let world = try ConversionWorld()
-        try world.write(text, DataFolder.asideName, in: world.old.path)
+        try world.write(text, DataDirectory.asideName, in: world.old.path)
         let before = world.listing(world.old.path)
-        #expect(code { try DataFolder.setAside(world.old.path) } == .damaged)
-        #expect(code { try DataFolder(path: world.old.path, backendType: "other").release() } == .damaged)
+        #expect(code { try DataDirectory.setAside(world.old.path) } == .damaged)
+        #expect(code { try DataDirectory(path: world.old.path, backendType: "other").release() } == .damaged)
         #expect(world.listing(world.old.path) == before)
     }
 }

@@ -20,19 +20,19 @@ import Testing
 
     private func withStorage<Result>(
         _ path: String, _ type: String, _ backend: FakeBackend, _ disk: SimulatedDisk, newIdentity: UInt64? = nil,
-        _ body: (NodeStorage, DataFolder) throws -> Result
+        _ body: (NodeStorage, DataDirectory) throws -> Result
     ) throws -> Result {
-        let folder = try DataFolder(path: path, backendType: type, disk: disk, newIdentity: newIdentity)
+        let directory = try DataDirectory(path: path, backendType: type, disk: disk, newIdentity: newIdentity)
         let storage = try NodeStorage(
-            folder: folder, backend: backend, partitions: Self.partitions, settings: StorageFixture.small,
+            directory: directory, backend: backend, partitions: Self.partitions, settings: StorageFixture.small,
             driver: .threads, notify: { _ in })
-        let result = Swift.Result { try body(storage, folder) }
+        let result = Swift.Result { try body(storage, directory) }
         try storage.stop()
         return try result.get()
     }
 
-    private func fill(_ engine: FakeEngine, _ disk: SimulatedDisk) throws {
-        try withStorage("/old", "old", engine.backend, disk, newIdentity: 7) { storage, _ in
+    private func fill(_ stored: FakeBackendContent, _ disk: SimulatedDisk) throws {
+        try withStorage("/old", "old", stored.backend, disk, newIdentity: 7) { storage, _ in
             for number in 0..<20 {
                 let key = try key("key/\(number)")
                 let value = number % 7 == 0 ? nil : "value \(number)"
@@ -44,10 +44,12 @@ import Testing
     }
 
     /// Leaves the disk and the backend unchanged.
-    private func content(_ path: String, _ type: String, _ engine: FakeEngine, _ image: DiskImage) throws -> Content {
-        try withStorage(path, type, engine.backend.reopened(), SimulatedDisk(image)) { storage, folder in
+    private func content(_ path: String, _ type: String, _ stored: FakeBackendContent, _ image: DiskImage) throws
+        -> Content
+    {
+        try withStorage(path, type, stored.backend.reopened(), SimulatedDisk(image)) { storage, directory in
             var content = Content(
-                identity: folder.identity, position: storage.durable, note: try storage.node("note"))
+                identity: directory.identity, position: storage.durable, note: try storage.node("note"))
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
                 content.digests.append(storage.digest(of: partition))
@@ -57,15 +59,15 @@ import Testing
         }
     }
 
-    @Test func `a folder that was converted into opens with everything after any power cut`() throws {
-        let (old, new) = (FakeEngine(), FakeEngine())
+    @Test func `a directory that was converted into opens with everything after any power cut`() throws {
+        let (old, new) = (FakeBackendContent(), FakeBackendContent())
         let disk = SimulatedDisk()
         try fill(old, disk)
         let start = disk.state.withLock { $0.image }
         let before = try content("/old", "old", old, start)
         #expect(before.records.count == 20)
 
-        let marker = "/new/.kv/\(DataFolder.markerName)"
+        let marker = "/new/.kv/\(DataDirectory.markerName)"
         let moments = Mutex<[DiskImage]>([])
         let watched = SimulatedDisk(start) { image in
             if image.names[marker] != nil { moments.withLock { $0.append(image) } }

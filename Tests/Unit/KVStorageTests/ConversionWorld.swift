@@ -8,7 +8,7 @@ import Testing
 @testable import KVStorage
 
 /// The content of a fake backend, which persists across opens.
-final class FakeEngine {
+final class FakeBackendContent {
     private(set) var backend: FakeBackend
     /// Changes an operation before it reaches the backend; `nil` drops it.
     var altering: ((StorageOperation) -> StorageOperation?)?
@@ -59,15 +59,15 @@ final class ConversionWorld {
     }
 
     static let partitions = StorageFixture.partitions
-    let old: TestFolder
-    let new: TestFolder
-    let oldEngine = FakeEngine()
-    let newEngine = FakeEngine()
+    let old: TestDirectory
+    let new: TestDirectory
+    let oldBackend = FakeBackendContent()
+    let newBackend = FakeBackendContent()
 
     init() throws {
-        old = try TestFolder(isCreated: false)
-        new = try TestFolder(isCreated: false)
-        try withStorage(old.path, "old", oldEngine) { storage, _ in
+        old = try TestDirectory(isCreated: false)
+        new = try TestDirectory(isCreated: false)
+        try withStorage(old.path, "old", oldBackend) { storage, _ in
             for number in 0..<20 {
                 let key = try key("key/\(number)")
                 let partition = key.partition(of: ConversionWorld.partitions)
@@ -85,20 +85,21 @@ final class ConversionWorld {
     }
 
     private func withStorage<Result>(
-        _ path: String, _ type: String, _ engine: FakeEngine, _ body: (NodeStorage, DataFolder) throws -> Result
+        _ path: String, _ type: String, _ stored: FakeBackendContent,
+        _ body: (NodeStorage, DataDirectory) throws -> Result
     ) throws -> Result {
-        let folder = try DataFolder(path: path, backendType: type)
+        let directory = try DataDirectory(path: path, backendType: type)
         let storage = try NodeStorage(
-            folder: folder, backend: engine.open(), partitions: ConversionWorld.partitions,
+            directory: directory, backend: stored.open(), partitions: ConversionWorld.partitions,
             settings: StorageFixture.small, notify: { _ in })
-        let result = Swift.Result { try body(storage, folder) }
+        let result = Swift.Result { try body(storage, directory) }
         try storage.stop()
         return try result.get()
     }
 
-    func content(_ path: String, _ type: String, _ engine: FakeEngine) throws -> Content {
-        try withStorage(path, type, engine) { storage, folder in
-            var content = Content(identity: folder.identity, note: try storage.node("note"))
+    func content(_ path: String, _ type: String, _ stored: FakeBackendContent) throws -> Content {
+        try withStorage(path, type, stored) { storage, directory in
+            var content = Content(identity: directory.identity, note: try storage.node("note"))
             for index in 0..<ConversionWorld.partitions {
                 let partition = PartitionID(UInt16(index))
                 content.states.append(storage.state(of: partition))
@@ -109,16 +110,16 @@ final class ConversionWorld {
         }
     }
 
-    func place(_ path: String, _ type: String, _ engine: FakeEngine) -> StorageConversion.Place {
-        StorageConversion.Place(path: path, type: type) { _ throws(StorageError) in engine.open() }
+    func place(_ path: String, _ type: String, _ stored: FakeBackendContent) -> StorageConversion.Place {
+        StorageConversion.Place(path: path, type: type) { _ throws(StorageError) in stored.open() }
     }
 
     @discardableResult
     func convert(
-        to type: String = "new", engine: FakeEngine? = nil, disk: any StorageDisk = SystemDisk()
+        to type: String = "new", stored: FakeBackendContent? = nil, disk: any StorageDisk = SystemDisk()
     ) throws -> StorageConversion.Summary {
         try StorageConversion(
-            from: place(old.path, "old", oldEngine), to: place(new.path, type, engine ?? newEngine),
+            from: place(old.path, "old", oldBackend), to: place(new.path, type, stored ?? newBackend),
             partitions: ConversionWorld.partitions, disk: disk, limits: FlushJob.Limits(operations: 6, bytes: 8 << 10)
         ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
     }
@@ -147,5 +148,5 @@ func code(_ body: () throws -> Void) -> StorageError.Code? {
 
 /// Whether a directory can be opened. It is then closed again.
 func opens(_ path: String, _ type: String) -> Bool {
-    code { try DataFolder(path: path, backendType: type).release() } == nil
+    code { try DataDirectory(path: path, backendType: type).release() } == nil
 }

@@ -71,7 +71,7 @@ final class CrashRecorder: Sendable {
 /// exactly a prefix of the staged entries, in records, states, metadata and digests.
 struct CrashChecker {
     static let partitions = 2
-    static let folder = "/data"
+    static let directory = "/data"
 
     static var settings: NodeStorage.Settings {
         NodeStorage.Settings(
@@ -82,10 +82,10 @@ struct CrashChecker {
     static func open(
         _ disk: SimulatedDisk, _ backend: FakeBackend, _ events: EventQueue
     ) throws(StorageError) -> NodeStorage {
-        let folder = try DataFolder(path: folder, backendType: "fake", disk: disk, newIdentity: 7)
+        let directory = try DataDirectory(path: directory, backendType: "fake", disk: disk, newIdentity: 7)
         do {
             let storage = try NodeStorage(
-                folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .caller,
+                directory: directory, backend: backend, partitions: partitions, settings: settings, driver: .caller,
                 // A test opens thousands of states, and clearing the default cache would take a quarter of the time.
                 versionCache: VersionCache(partitions: partitions, places: 1 << 10)
             ) { events.append($0) }
@@ -94,7 +94,7 @@ struct CrashChecker {
             storage.tick(nowMilliseconds: 1)
             return storage
         } catch {
-            folder.release()
+            directory.release()
             throw error
         }
     }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct DegradationTests {
     private func hang(_ degradation: inout Degradation, at now: UInt64, for time: Duration?) {
-        degradation.lookForHang(nowMilliseconds: now, longestBatch: .seconds(5)) { time }
+        degradation.detectHang(nowMilliseconds: now, longestBatch: .seconds(5)) { time }
     }
 
     @Test func `each reason hides the less urgent ones until it ends`() {
@@ -16,8 +16,8 @@ import Testing
         degradation.noteJournal(StorageError(.full, "journal"))
         degradation.noteFlush(StorageError(.io, "flush"))
         hang(&degradation, at: 500, for: .seconds(6))
-        degradation.noteRoom(0, reserve: 100)
-        degradation.noteEngine("notice")
+        degradation.noteSpace(0, reserve: 100)
+        degradation.noteBackend("notice")
         #expect(reports("journal"))
         degradation.noteJournal(nil)
         #expect(reports("flush"))
@@ -28,9 +28,9 @@ import Testing
         hang(&degradation, at: 1_000, for: nil)
         #expect(reports("the disk is full"))
         #expect(reports("the disk is nearly full", isBallastShort: false))
-        degradation.noteRoom(125, reserve: 100)
+        degradation.noteSpace(125, reserve: 100)
         #expect(reports("notice", isBallastShort: false))
-        degradation.noteEngine("")
+        degradation.noteBackend("")
         #expect(degradation.reason(isBallastShort: false) == nil)
     }
 
@@ -38,7 +38,7 @@ import Testing
         var degradation = Degradation(path: "data")
         var isLow: [Bool] = []
         for bytes: UInt64 in [100, 99, 124, 125, 100] {
-            degradation.noteRoom(bytes, reserve: 100)
+            degradation.noteSpace(bytes, reserve: 100)
             isLow.append(degradation.isDiskLow(isBallastShort: false))
         }
         #expect(isLow == [false, true, true, false, false])
@@ -51,7 +51,7 @@ import Testing
         ]
         var (isLow, isLowAfterDeletes): ([Bool], [Bool]) = ([], [])
         for step in steps {
-            degradation.noteRoom(step.free, reserve: 100, stored: step.stored)
+            degradation.noteSpace(step.free, reserve: 100, stored: step.stored)
             isLow.append(degradation.isDiskLow(isBallastShort: false))
             isLowAfterDeletes.append(degradation.isLowAfterDeletes)
         }
@@ -61,7 +61,7 @@ import Testing
 
     @Test func `a low disk reports its current free space and the amount that it needs`() {
         var degradation = Degradation(path: "data")
-        for megabytes: UInt64 in [37, 159] { degradation.noteRoom(megabytes << 20, reserve: 128 << 20) }
+        for megabytes: UInt64 in [37, 159] { degradation.noteSpace(megabytes << 20, reserve: 128 << 20) }
         let message = degradation.reason(isBallastShort: false)?.message
         #expect(message?.contains("159 MiB are free, and writes resume at 160 MiB") == true)
     }

@@ -95,7 +95,7 @@ import Testing
         for number in 0..<150 { try world.run([.put(0, "k\(number)"), .commit, .journal, .events]) }
         #expect(try world.storage.statistics().journalSegments > 2)
         try world.run(.tick)
-        world.disk.state.withLock { $0.refusesFiles = true }
+        world.disk.state.withLock { $0.rejectsFiles = true }
         for number in 0..<80 { try world.run([.put(0, "k\(number)"), .commit, .journal, .events]) }
         #expect(world.storage.degradation?.code == .full)
         #expect(world.acknowledged < 230)

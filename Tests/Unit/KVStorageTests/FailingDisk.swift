@@ -23,11 +23,13 @@ final class FailingDisk: StorageDisk {
         return try body()
     }
 
-    func makeFolder(_ path: String) throws(StorageError) -> FolderCreation {
-        try change { () throws(StorageError) in try disk.makeFolder(path) }
+    func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
+        try change { () throws(StorageError) in try disk.makeDirectory(path) }
     }
-    func permissions(ofFolder path: String) throws(StorageError) -> UInt32? { try disk.permissions(ofFolder: path) }
-    func names(in folder: String) throws(StorageError) -> [String] { try disk.names(in: folder) }
+    func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
+        try disk.permissions(ofDirectory: path)
+    }
+    func names(in directory: String) throws(StorageError) -> [String] { try disk.names(in: directory) }
     func open(_ path: String) throws(StorageError) -> any StorageFile { try disk.open(path) }
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         try change { () throws(StorageError) in try disk.create(path, length: length) }
@@ -38,9 +40,9 @@ final class FailingDisk: StorageDisk {
     func remove(_ path: String) throws(StorageError) {
         try change { () throws(StorageError) in try disk.remove(path) }
     }
-    func syncFolder(_ path: String) throws(StorageError) {
-        try change { () throws(StorageError) in try disk.syncFolder(path) }
+    func syncDirectory(_ path: String) throws(StorageError) {
+        try change { () throws(StorageError) in try disk.syncDirectory(path) }
     }
-    func room(in folder: String) throws(StorageError) -> DiskRoom { try disk.room(in: folder) }
+    func space(in directory: String) throws(StorageError) -> DiskSpace { try disk.space(in: directory) }
     func lock(_ path: String) throws(StorageError) -> any StorageLock { try disk.lock(path) }
 }

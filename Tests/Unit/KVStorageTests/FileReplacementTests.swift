@@ -72,31 +72,31 @@ import Testing
     }
 
     @Test(arguments: [0, 3]) func `content of unknown length appears only at the commit`(parts: Int) throws {
-        try inDirectory { folder in
-            let replacement = try FileReplacement("\(folder)/file", suffix: ".part")
+        try inDirectory { directory in
+            let replacement = try FileReplacement("\(directory)/file", suffix: ".part")
             for _ in 0..<parts { try replacement.append(new) }
-            #expect(try SystemDisk().names(in: folder) == ["file.part"])
+            #expect(try SystemDisk().names(in: directory) == ["file.part"])
             try replacement.commit()
-            #expect(try content("\(folder)/file") == (0..<parts).flatMap { _ in new })
+            #expect(try content("\(directory)/file") == (0..<parts).flatMap { _ in new })
         }
     }
 
     @Test func `a link to the directory is followed, and links under the file's names are not`() throws {
-        try inDirectory { folder in
-            try FileReplacement.write(old, to: "\(folder)/other")
+        try inDirectory { directory in
+            try FileReplacement.write(old, to: "\(directory)/other")
             for (target, name) in [(".", "link"), ("other", "file"), ("other", "file.new")] {
-                try #require(symlink(target, "\(folder)/\(name)") == 0)
+                try #require(symlink(target, "\(directory)/\(name)") == 0)
             }
-            try FileReplacement.write(new, to: "\(folder)/link/file")
-            #expect(try content("\(folder)/file") == new)
-            #expect(try content("\(folder)/other") == old)
-            #expect(throws: StorageError.self) { try SystemDisk().syncFolder("\(folder)/link") }
+            try FileReplacement.write(new, to: "\(directory)/link/file")
+            #expect(try content("\(directory)/file") == new)
+            #expect(try content("\(directory)/other") == old)
+            #expect(throws: StorageError.self) { try SystemDisk().syncDirectory("\(directory)/link") }
         }
     }
 
     @Test(arguments: [false, true]) func `owner and mode are kept only on request`(keeps: Bool) throws {
-        try inDirectory { folder in
-            let path = "\(folder)/file"
+        try inDirectory { directory in
+            let path = "\(directory)/file"
             try FileReplacement.write(old, to: path, keepingPermissions: keeps)
             #expect(try status(path).st_mode & 0o777 == 0o600)
             let owner = geteuid() == 0 ? 4_321 : geteuid()

@@ -7,10 +7,10 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(2))) struct FlushPacingTests {
-    private let place: TestFolder
+    private let place: TestDirectory
     private let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test(arguments: [(0, 0), (1, 8), (10, 80), (50, 400), (60, 400), (UInt64.max, 400)] as [(UInt64, UInt64)])
     func `after a batch there is rest for eight times as long, within its share`(took: UInt64, rest: UInt64) {
@@ -49,7 +49,8 @@ import Testing
         flusher.start(
             FlushJob(
                 generation: generation, digests: [:],
-                checkpoint: StorageCheckpoint(position: 30, folder: 1, seed: 1, partitions: StorageFixture.partitions),
+                checkpoint: StorageCheckpoint(
+                    position: 30, directory: 1, seed: 1, partitions: StorageFixture.partitions),
                 limits: FlushJob.Limits(operations: 7, bytes: 1 << 20)))
         flusher.hurry(urgency)
         backend.hasBatch.wait { $0 ? () : nil }

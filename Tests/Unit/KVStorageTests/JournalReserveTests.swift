@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct JournalReserveTests {
     private static let length = 8 * JournalTests.segmentBytes
-    private static let wholeRoom = length - length / 8 - SegmentHeader.length
+    private static let wholeSpace = length - length / 8 - SegmentHeader.length
     private let files = SimulatedDisk.withJournal()
 
     private func open(applied: UInt64 = 0) throws -> Journal {
@@ -20,7 +20,7 @@ import Testing
     private func openWithReserve() throws -> Journal {
         let journal = try open()
         for _ in 0..<2 { try journal.addSpares() }
-        #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        #expect(try reserves() == ["reserve"] && journal.reserveSpace == Self.wholeSpace)
         #expect(journal.missingSpareBytes == 0)
         return journal
     }
@@ -35,14 +35,14 @@ import Testing
     @Test func `it is used only when no segment can be created, and needs no space from the disk`() throws {
         let journal = try openWithReserve()
         try write(journal, frames: 4)
-        #expect(journal.reserveRoom == Self.wholeRoom)
-        files.state.withLock { $0.refusesFiles = true }
+        #expect(journal.reserveSpace == Self.wholeSpace)
+        files.state.withLock { $0.rejectsFiles = true }
         try write(journal, frames: 10)
         #expect(try reserves().isEmpty && journal.segmentCount == 5)
         let used = JournalTests.frames(from: 5, Array(repeating: 1, count: 10), padding: 3_000).map(\.paddedLength)
-        #expect(journal.reserveRoom == Self.wholeRoom - used.reduce(0, +) && journal.allocatedRoom == 0)
+        #expect(journal.reserveSpace == Self.wholeSpace - used.reduce(0, +) && journal.allocatedSpace == 0)
         try write(journal, frames: 10)
-        #expect(journal.reserveRoom == 0, "the last frames used the part for deletes")
+        #expect(journal.reserveSpace == 0, "the last frames used the part for deletes")
         let error = #expect(throws: StorageError.self) { try write(journal, frames: 1) }
         #expect(error?.code == .full)
         #expect(try JournalTests.recover(files).values.count == 24)
@@ -50,14 +50,14 @@ import Testing
 
     @Test func `it is whole again once the backend has everything, although the disk is still full`() throws {
         let journal = try openWithReserve()
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         for _ in 0..<3 {
             try write(journal, frames: 12)
             #expect(try reserves().isEmpty)
             try journal.release(upTo: journal.durable - 1)
             #expect(try reserves().isEmpty)
             try journal.release(upTo: journal.durable)
-            #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+            #expect(try reserves() == ["reserve"] && journal.reserveSpace == Self.wholeSpace)
         }
         try write(journal, frames: 3)
         #expect(try JournalTests.recover(files, applied: 36).values.keys.sorted() == [37, 38, 39])
@@ -66,7 +66,7 @@ import Testing
     /// A copy-on-write file system can reject a part of a write into allocated space.
     @Test func `it is not left while a failed write may have stored whole frames`() throws {
         let journal = try openWithReserve()
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         try write(journal, frames: 4)
         try journal.release(upTo: 3)
         var frames = JournalTests.frames(from: 5, [1, 1, 1, 1], padding: 100)[...]
@@ -84,11 +84,11 @@ import Testing
     /// A rename needs space on a copy-on-write file system.
     @Test func `a rename that fails on the way in or out loses neither a frame nor the reserve`() throws {
         let journal = try openWithReserve()
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         try write(journal, frames: 2)
         files.state.withLock { $0.rejectedRename = "reserve" }
         let error = #expect(throws: StorageError.self) { try write(journal, frames: 1) }
-        #expect(try error?.code == .full && reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        #expect(try error?.code == .full && reserves() == ["reserve"] && journal.reserveSpace == Self.wholeSpace)
         // First the spare file cannot become a segment, and then the released segment cannot become the reserve.
         for name in ["spare", "reserve"] {
             files.state.withLock { $0.rejectedRename = nil }
@@ -101,16 +101,16 @@ import Testing
         }
         files.state.withLock { $0.rejectedRename = nil }
         try journal.release(upTo: journal.durable)
-        #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        #expect(try reserves() == ["reserve"] && journal.reserveSpace == Self.wholeSpace)
         try write(journal, frames: 3)
         #expect(try JournalTests.recover(files, applied: 8).values.keys.sorted() == [9, 10, 11])
     }
 
     @Test func `one that was replaced is deleted on release`() throws {
         let journal = try openWithReserve()
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         try write(journal, frames: 3)
-        files.state.withLock { $0.refusesFiles = false }
+        files.state.withLock { $0.rejectsFiles = false }
         try journal.addSpares()
         for _ in 0..<2 { try journal.release(upTo: journal.durable) }
         let lengths = try files.journal.names().map { try files.journal.open($0).length }
@@ -120,7 +120,7 @@ import Testing
     @Test(arguments: 0..<20 as Range<UInt64>) func `a crash while it is reused loses no frame`(seed: UInt64) throws {
         var randomness = Randomness(seed: seed)
         let journal = try openWithReserve()
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         try write(journal, frames: 12)
         for _ in 0..<2 { try journal.release(upTo: 12) }
         let calls = files.state.withLock { $0.calls } + 1 + Int(seed)
@@ -139,22 +139,22 @@ import Testing
         files.state.withLock { $0.filesLeft = filesLeft }
         try journal.addSpares()
         #expect(try reserves().isEmpty && files.state.withLock { $0.filesLeft } == filesLeft)
-        #expect(journal.reserveRoom == nil && journal.missingSpareBytes == 0)
+        #expect(journal.reserveSpace == nil && journal.missingSpareBytes == 0)
     }
 
     @Test func `stopping and starting on a full disk keep it`() throws {
         let first = try openWithReserve()
         try write(first, frames: 2)
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         #expect(throws: StorageError.self) { try first.empty(applied: 2) }
         let recovery = try JournalTests.recover(files).recovery
         let journal = try Journal(
             recovery, segmentBytes: JournalTests.segmentBytes, reserveLengths: Self.length...Self.length
         ) {
-            files.state.withLock { $0.refusesFiles = false }
+            files.state.withLock { $0.rejectsFiles = false }
             return true
         }
-        #expect(journal.reserveRoom == Self.wholeRoom)
+        #expect(journal.reserveSpace == Self.wholeSpace)
         try journal.removeSpares()
         #expect(try reserves().isEmpty && journal.spareBytes == 0)
     }
@@ -163,19 +163,19 @@ import Testing
         let journal = try openWithReserve()
         for name in try files.journal.names() where !name.hasPrefix("segment-") { try files.journal.remove(name) }
         if removesSpares { try journal.removeSpares() }
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         let error = #expect(throws: StorageError.self) { try write(journal, frames: 2) }
         #expect(error?.code == .full && journal.missingSpareBytes > 0)
-        files.state.withLock { $0.refusesFiles = false }
+        files.state.withLock { $0.rejectsFiles = false }
         try write(journal, frames: 2)
         #expect(try JournalTests.recover(files).values.count == 3)
     }
 
     @Test func `a start without any other space continues in it`() throws {
         try write(openWithReserve(), frames: 2)
-        files.state.withLock { $0.refusesFiles = true }
+        files.state.withLock { $0.rejectsFiles = true }
         let journal = try open()
-        #expect(try journal.reserveRoom == Self.wholeRoom && reserves().isEmpty)
+        #expect(try journal.reserveSpace == Self.wholeSpace && reserves().isEmpty)
         try write(journal, frames: 10)
         #expect(try JournalTests.recover(files).values.count == 12)
     }
@@ -185,7 +185,7 @@ import Testing
         let (names, bytes) = (try files.journal.names(), journal.spareBytes)
         for name in names where !name.hasPrefix("segment") { try files.journal.remove(name) }
         journal.checkSpares()
-        #expect(journal.missingReserveBytes == Self.length && journal.reserveRoom == nil && journal.spareBytes == 0)
+        #expect(journal.missingReserveBytes == Self.length && journal.reserveSpace == nil && journal.spareBytes == 0)
         for _ in 0..<2 { try journal.addSpares() }
         #expect(try files.journal.names() == names && journal.missingReserveBytes == 0 && journal.spareBytes == bytes)
     }

@@ -33,7 +33,7 @@ import Testing
     static func recover(_ files: SimulatedDisk, applied: UInt64 = 0) throws -> Found {
         var values: [UInt64: [UInt8]] = [:]
         let recovery = try JournalRecovery(
-            files: files.journal, folder: 7, segmentBytes: segmentBytes, applied: applied
+            files: files.journal, directory: 7, segmentBytes: segmentBytes, applied: applied
         ) {
             position, entry throws(StorageError) in
             if case .node(_, let bytes) = entry { values[position] = bytes }
@@ -74,10 +74,10 @@ import Testing
         thread.release(upTo: 100)
         thread.runWhileBusy()
         let kept = try spares()
-        #expect(kept > 0 && thread.figures.spareBytes == UInt64(kept * Self.segmentBytes))
+        #expect(kept > 0 && thread.metrics.spareBytes == UInt64(kept * Self.segmentBytes))
         thread.changeSpares(.remove)
         thread.runWhileBusy()
-        #expect(try spares() == 0 && thread.figures.spareBytes == 0)
+        #expect(try spares() == 0 && thread.metrics.spareBytes == 0)
         try Self.write(journal, Self.frames(from: 101, [30, 30], padding: 100))
         #expect(try Self.recover(files, applied: 100).recovery.lastPosition == 160)
     }
@@ -87,7 +87,7 @@ import Testing
         let journal = try Self.open(files)
         try journal.addSpares()
         #expect(try files.journal.names().count == 2)
-        #expect(journal.allocatedRoom == Self.segmentBytes - SegmentHeader.length)
+        #expect(journal.allocatedSpace == Self.segmentBytes - SegmentHeader.length)
         files.state.withLock { $0.filesLeft = 0 }
         for first in stride(from: UInt64(1), through: 191, by: 10) {
             try Self.write(journal, Self.frames(from: first, [10], padding: 100))
@@ -151,32 +151,32 @@ import Testing
         try Self.write(journal, Self.frames(from: 1, [2]))
         try Self.write(journal, Self.frames(from: 3, [2]))
         let end = SegmentHeader.length + 2 * Self.frames(from: 1, [2])[0].paddedLength
-        files.damageSegment(1) { $0[end - 10] ^= 1 }
+        files.corruptionSegment(1) { $0[end - 10] ^= 1 }
         let found = try Self.recover(files)
         #expect(found.recovery.lastPosition == 2)
         #expect(found.values.count == 2)
     }
 
-    @Test func `a bad frame with acknowledged frames behind it is damage`() throws {
+    @Test func `a bad frame with acknowledged frames behind it is corruption`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         for first in [UInt64(1), 3, 5] { try Self.write(journal, Self.frames(from: first, [2])) }
-        files.damageSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
+        files.corruptionSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test func `a bad frame in an earlier segment is damage unless the backend has it`() throws {
+    @Test func `a bad frame in an earlier segment is corruption unless the backend has it`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         for first in stride(from: UInt64(1), through: 91, by: 10) {
             try Self.write(journal, Self.frames(from: first, [10], padding: 100))
         }
-        files.damageSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
+        files.corruptionSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
         #expect(try Self.recover(files, applied: 80).values.count == 20)
     }
 
-    @Test func `a missing segment and a journal behind the backend are damage`() throws {
+    @Test func `a missing segment and a journal behind the backend are corruption`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         try Self.write(journal, Self.frames(from: 1, [10], padding: 100))
@@ -210,9 +210,9 @@ import Testing
         _ = try Self.open(files)
         let frame = Self.frames(from: 1, [2])[0]
         for (number, count) in [(UInt64(1), 2), (2, 0)] {
-            let use = SegmentHeader(folder: 7, number: number, firstPosition: 1, length: Self.segmentBytes)
+            let use = SegmentHeader(directory: 7, number: number, firstPosition: 1, length: Self.segmentBytes)
             let bytes = Array(frame.seal(salt: use.salt, durable: 0))
-            files.damageSegment(1) {
+            files.corruptionSegment(1) {
                 $0.replaceSubrange(SegmentHeader.length..<SegmentHeader.length + bytes.count, with: bytes)
             }
             #expect(try Self.recover(files).values.count == count)
@@ -253,7 +253,7 @@ import Testing
         #expect(journal.durable == 0)
     }
 
-    @Test func `a segment whose number has no successor is damage`() throws {
+    @Test func `a segment whose number has no successor is corruption`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         try Self.write(journal, Self.frames(from: 1, [2]))
@@ -261,17 +261,17 @@ import Testing
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test(arguments: [0, .max] as [UInt64]) func `a header with a number that no journal has is damage`(
+    @Test(arguments: [0, .max] as [UInt64]) func `a header with a number that no journal has is corruption`(
         number: UInt64
     ) throws {
         for header in [
-            SegmentHeader(folder: 7, number: number, firstPosition: 1, length: Self.segmentBytes),
-            SegmentHeader(folder: 7, number: 1, firstPosition: number, length: Self.segmentBytes),
+            SegmentHeader(directory: 7, number: number, firstPosition: 1, length: Self.segmentBytes),
+            SegmentHeader(directory: 7, number: 1, firstPosition: number, length: Self.segmentBytes),
         ] {
             let files = SimulatedDisk.withJournal()
             let journal = try Self.open(files)
             try Self.write(journal, Self.frames(from: 1, [2]))
-            files.damageSegment(1) { $0.replaceSubrange(0..<SegmentHeader.length, with: header.bytes) }
+            files.corruptionSegment(1) { $0.replaceSubrange(0..<SegmentHeader.length, with: header.bytes) }
             #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
         }
     }
@@ -282,7 +282,7 @@ import Testing
             let files = SimulatedDisk.withJournal()
             let journal = try Self.open(files)
             for first in [UInt64(1), 3, 5] { try Self.write(journal, Self.frames(from: first, [2])) }
-            files.damageSegment(1) { bytes in
+            files.corruptionSegment(1) { bytes in
                 for _ in 0..<3 {
                     let index = Int.random(in: 0..<SegmentHeader.length + 256, using: &randomness)
                     bytes[index] = UInt8.random(in: 0...255, using: &randomness)

@@ -8,10 +8,10 @@ import Testing
 
 /// A backend loses something while its node is down, or just before a crash.
 @Suite struct ManifestTests {
-    let place: TestFolder
+    let place: TestDirectory
     let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     private func state(promising counter: UInt64) -> PartitionState {
         PartitionState(
@@ -103,13 +103,13 @@ import Testing
         #expect { _ = try StorageFixture(place, backend: reopened) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test func `a missing register is damaged, not absent, until it is replaced`() throws {
+    @Test func `a missing register is corrupt, not absent, until it is replaced`() throws {
         let backend = FakeBackend()
         let fixture = try filled(backend)
         fixture.storage.save(partition, Register(version: record(try key("k"), 9, "").version, entries: []))
         try fixture.storage.stop()
         var reopened = backend.reopened()
-        reopened.state.withLock { $0.content.metadata[.partition(partition)]?[EngineRegister.name(0)] = nil }
+        reopened.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.name(0)] = nil }
         for sequence in [10, 11] as [UInt64] {
             let again = try StorageFixture(place, backend: reopened)
             #expect(throws: StorageError.self) { try again.storage.register(of: partition) }

@@ -7,10 +7,10 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct NodeStorageTests {
-    let place: TestFolder
+    let place: TestDirectory
     let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test func `what is staged is read at once and durable after a commit`() throws {
         let fixture = try StorageFixture(place, backend: FakeBackend())
@@ -180,14 +180,14 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a damaged record can be replaced and the digest follows`() throws {
+    @Test func `a corrupt record can be replaced and the digest follows`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
         let broken = try key("k1")
         for number in 0..<5 { try storage.write(partition, try key("k\(number)"), 5, "v") }
         fixture.flush()
-        backend.state.withLock { _ = $0.damaged.insert(broken) }
+        backend.state.withLock { _ = $0.corrupt.insert(broken) }
         #expect { try storage.read(partition, broken) } throws: { ($0 as? StorageError)?.code == .damaged }
         storage.put(partition, broken, record(broken, 5, "v"), replacing: try storage.version(partition, broken))
         #expect(storage.digest(of: partition) == digest(of: try storage.everything(partition)))
@@ -200,18 +200,18 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a damaged digest is computed from the records, a damaged state is refused`() throws {
+    @Test func `a corrupt digest is computed from the records, a corrupt state is refused`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         for number in 0..<5 { try fixture.storage.write(partition, try key("k\(number)"), 5, "v") }
         try fixture.storage.stop()
         let second = backend.reopened()
-        second.state.withLock { _ = $0.damagedMetadata.insert(StorageCheckpoint.digestName) }
+        second.state.withLock { _ = $0.corruptMetadata.insert(StorageCheckpoint.digestName) }
         let again = try StorageFixture(place, backend: second)
         #expect(again.storage.digest(of: partition) == digest(of: try again.storage.everything(partition)))
         try again.storage.stop()
         let third = backend.reopened()
-        third.state.withLock { _ = $0.damagedMetadata.insert(StorageCheckpoint.stateName) }
+        third.state.withLock { _ = $0.corruptMetadata.insert(StorageCheckpoint.stateName) }
         #expect {
             _ = try StorageFixture(place, backend: third)
         } throws: {
@@ -262,10 +262,10 @@ import Testing
             try key("a"), from: nil, to: record(try key("a"), 1, "v").version, seed: 43)
         #expect(again.storage.digest(of: partition) == expected)
         try again.storage.stop()
-        let folder = try DataFolder(path: place.path, backendType: "fake")
+        let directory = try DataDirectory(path: place.path, backendType: "fake")
         #expect {
             try NodeStorage(
-                folder: folder, backend: again.backend.reopened(), partitions: 8, settings: StorageFixture.small
+                directory: directory, backend: again.backend.reopened(), partitions: 8, settings: StorageFixture.small
             ) { _ in }
         } throws: { ($0 as? StorageError)?.code == .foreign }
     }
@@ -277,7 +277,7 @@ import Testing
         #expect { try StorageFixture(place, backend: FakeBackend()) } throws: {
             ($0 as? StorageError)?.code == .damaged
         }
-        let elsewhere = try TestFolder(isCreated: false)
+        let elsewhere = try TestDirectory(isCreated: false)
         let other = try StorageFixture(elsewhere, backend: FakeBackend())
         other.storage.saveNode("a", [1])
         try other.storage.stop()
@@ -286,7 +286,7 @@ import Testing
         }
     }
 
-    @Test func `the engine never waits for the backend's figures, but gets them in time`() throws {
+    @Test func `the backend never waits for the backend's figures, but gets them in time`() throws {
         let world = try StorageWorld()
         let first = try world.storage.statistics()
         #expect(first.backend.keys == 0)

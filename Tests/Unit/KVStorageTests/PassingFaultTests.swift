@@ -8,10 +8,10 @@ import Testing
 
 /// The running process recovers from transient faults.
 @Suite struct PassingFaultTests {
-    private let place: TestFolder
+    private let place: TestDirectory
     private let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test(arguments: [.full, .readOnly, .inUse, .io] as [StorageError.Code])
     func `a batch that the backend refuses is tried again until it is taken`(_ code: StorageError.Code) throws {
@@ -30,7 +30,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `an engine that doesn't come back from a batch is told of, until it does`() throws {
+    @Test func `a backend that doesn't come back from a batch is told of, until it does`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -67,7 +67,7 @@ import Testing
         #expect(error?.code == .poisoned)
     }
 
-    @Test func `damage that a batch runs into is no failure, and what is there can be read`() throws {
+    @Test func `corruption that a batch runs into is no failure, and what is there can be read`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -75,7 +75,7 @@ import Testing
         try storage.write(partition, try Key("a"), 1, "v")
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
-        fixture.wait { $0.isDamaged }
+        fixture.wait { $0.isCorrupt }
         #expect(storage.failure == nil)
         #expect(try storage.read(partition, try Key("a"))?.value == Array("v".utf8))
         let error = #expect(throws: StorageError.self) { try storage.stop() }
@@ -118,7 +118,7 @@ import Testing
     @Test(arguments: [1, UInt64.max]) func `a backend's estimates cannot stop the node`(number: UInt64) throws {
         let backend = FakeBackend()
         backend.state.withLock {
-            $0.figures = BackendStatistics(
+            $0.metrics = BackendStatistics(
                 keys: number, bytesOnDisk: number, bytesFree: number,
                 details: [("bytes", 1), ("a", 2), ("a", 3), ("no name", 4)], bytesReusable: number)
         }
@@ -141,10 +141,10 @@ import Testing
         /// Lets the storage evaluate these statistics.
         func look(free: UInt64, reusable: UInt64, notice: String = "") throws {
             backend.state.withLock {
-                $0.figures = BackendStatistics(
+                $0.metrics = BackendStatistics(
                     keys: 0, bytesOnDisk: reusable, bytesFree: free, bytesReusable: reusable, notice: notice)
             }
-            let wanted = backend.state.withLock { $0.figures }
+            let wanted = backend.state.withLock { $0.metrics }
             while true {
                 now += 1000
                 storage.tick(nowMilliseconds: now)

@@ -8,10 +8,10 @@ import Testing
 
 /// Transaction records are as durable as ordinary records, but are kept apart from them.
 @Suite(.timeLimit(.minutes(4))) struct RegisterTests {
-    private let place: TestFolder
+    private let place: TestDirectory
     private let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     /// - Parameter bytes: the length of each of three values.
     private func register(_ counter: UInt64, bytes: Int = 3) throws -> Register {
@@ -77,12 +77,12 @@ import Testing
         try fixture.storage.stop()
     }
 
-    @Test func `a damaged register is told as such until another one is saved`() throws {
+    @Test func `a corrupt register is told as such until another one is saved`() throws {
         let first = try StorageFixture(place, backend: FakeBackend())
         first.storage.save(partition, try register(1))
         try first.storage.stop()
         let backend = first.backend.reopened()
-        backend.state.withLock { _ = $0.damagedMetadata.insert(EngineRegister.name(0)) }
+        backend.state.withLock { _ = $0.corruptMetadata.insert(BackendRegister.name(0)) }
         let second = try StorageFixture(place, backend: backend)
         #expect(throws: StorageError.self) { try second.storage.register(of: partition) }
         let next = try register(2)
@@ -91,22 +91,22 @@ import Testing
         second.crash()
     }
 
-    @Test func `a register without one of its parts is damaged, not shorter`() throws {
+    @Test func `a register without one of its parts is corrupt, not shorter`() throws {
         let first = try StorageFixture(place, backend: FakeBackend())
         first.storage.save(partition, try register(1, bytes: 700_000))
         try first.storage.stop()
         let backend = first.backend.reopened()
-        backend.state.withLock { $0.content.metadata[.partition(partition)]?[EngineRegister.name(2)] = nil }
+        backend.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.name(2)] = nil }
         let second = try StorageFixture(place, backend: backend)
         #expect(throws: StorageError.self) { try second.storage.register(of: partition) }
         second.crash()
     }
 
-    @Test func `a folder's records have transactions as a whole or not at all`() throws {
+    @Test func `a directory's records have transactions as a whole or not at all`() throws {
         let world = try ConversionWorld()
-        let folder = try DataFolder(path: world.old.path, backendType: "old")
+        let directory = try DataDirectory(path: world.old.path, backendType: "old")
         let storage = try NodeStorage(
-            folder: folder, backend: world.oldEngine.open(), partitions: ConversionWorld.partitions,
+            directory: directory, backend: world.oldBackend.open(), partitions: ConversionWorld.partitions,
             settings: StorageFixture.small, notify: { _ in })
         let keys = try ["{t}a", "{t}b", "{t}c", "{t}d"].map { try key($0) }
         func entry(_ keys: ArraySlice<Key>, _ counter: UInt64) -> Register.Entry {
@@ -119,10 +119,10 @@ import Testing
         // One write of the first transaction has arrived, and none of the second.
         storage.put(partition, keys[1], entries[0].writes[1].record, replacing: nil)
         try storage.stop()
-        folder.release()
+        directory.release()
         var found: [Key: String] = [:]
         var order: [Key] = []
-        try world.place(world.old.path, "old", world.oldEngine).records(ConversionWorld.partitions) { page in
+        try world.place(world.old.path, "old", world.oldBackend).records(ConversionWorld.partitions) { page in
             for (key, record) in page where key.hasPrefix(Array("{t}".utf8)) {
                 found[key] = String(decoding: record.value ?? [], as: UTF8.self)
                 order.append(key)
@@ -134,6 +134,6 @@ import Testing
         // Another backend gets all of it. The node continues with it as a member, and its leader resolves the
         // transactions.
         try world.convert()
-        #expect(try EngineRegister.register(world.newEngine.open(), partition)?.register.entries == entries)
+        #expect(try BackendRegister.register(world.newBackend.open(), partition)?.register.entries == entries)
     }
 }

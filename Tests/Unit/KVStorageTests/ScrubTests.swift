@@ -8,10 +8,10 @@ import Testing
 
 /// The scrub as a part of a node's storage.
 @Suite(.timeLimit(.minutes(4))) struct ScrubTests {
-    let place: TestFolder
+    let place: TestDirectory
     let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     private var settings: NodeStorage.Settings {
         var settings = StorageFixture.small
@@ -34,24 +34,24 @@ import Testing
         }
     }
 
-    @Test func `a damaged record is reported, and the statistics tell`() throws {
+    @Test func `a corrupt record is reported, and the statistics tell`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
         for number in 0..<50 { try fixture.storage.write(partition, try key("k\(number)"), 1, "v") }
         fixture.flush()
         let bad = try key("k31")
-        backend.state.withLock { _ = $0.damaged.insert(bad) }
+        backend.state.withLock { _ = $0.corrupt.insert(bad) }
         let found = next(fixture) { event -> Key? in
-            if case .damaged(_, let key, let error) = event, error.code == .damaged { key } else { nil }
+            if case .corruptRecord(_, let key, let error) = event, error.code == .damaged { key } else { nil }
         }
         #expect(found == bad)
         // A pass that began after the flush sees all the other records.
         let pass = next(fixture) { if case .scrubbed(let pass) = $0, pass.records == 49 { pass } else { nil } }
-        #expect(pass.damaged == 1)
+        #expect(pass.corrupt == 1)
         #expect(try fixture.storage.statistics().scrub.partitions == StorageFixture.partitions)
         try fixture.storage.stop()
-        let figures = try #require(fixture.storage.scrub?.figures)
-        #expect(figures.damaged >= 1 && figures.passes >= 1 && figures.records >= 49)
+        let metrics = try #require(fixture.storage.scrub?.metrics)
+        #expect(metrics.corrupt >= 1 && metrics.passes >= 1 && metrics.records >= 49)
     }
 
     @Test(arguments: [true, false])
@@ -87,8 +87,8 @@ import Testing
                 switch event {
                 case .scrubbed(let pass):
                     passes += 1
-                    #expect(pass.damaged == 0 && pass.unreadable == 0)
-                case .damaged, .unreadable, .inconsistent, .failed: Issue.record("\(event)")
+                    #expect(pass.corrupt == 0 && pass.unreadable == 0)
+                case .corruptRecord, .unreadable, .inconsistent, .failed: Issue.record("\(event)")
                 default: break
                 }
             }
@@ -100,9 +100,9 @@ import Testing
         var settings = settings
         settings.overlayLimitBytes = 2_000
         let backend = FakeBackend()
-        let folder = try DataFolder(path: place.path, backendType: "fake", disk: SystemDisk(), newIdentity: 5)
+        let directory = try DataDirectory(path: place.path, backendType: "fake", disk: SystemDisk(), newIdentity: 5)
         let storage = try NodeStorage(
-            folder: folder, backend: backend, partitions: 4, settings: settings, driver: .caller
+            directory: directory, backend: backend, partitions: 4, settings: settings, driver: .caller
         ) { _ in }
         let scrub = try #require(storage.scrub)
         storage.tick(nowMilliseconds: 1)
@@ -125,7 +125,7 @@ import Testing
         #expect(scrub.step() == .ended)
     }
 
-    @Test func `a damaged state is written anew, and a lost record shows in the digest once that is recomputed`() throws
+    @Test func `a corrupt state is written anew, and a lost record shows in the digest once that is recomputed`() throws
     {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
@@ -140,7 +140,7 @@ import Testing
         let gone = try key("k2")
         backend.state.withLock { content in
             content.content.records[partition]?[gone] = nil
-            content.damagedMetadata.insert(StorageCheckpoint.stateName)
+            content.corruptMetadata.insert(StorageCheckpoint.stateName)
             content.batches = []
         }
         var isStateReported = false
@@ -148,7 +148,7 @@ import Testing
         while !isStateReported || !isLossReported {
             next(fixture) { event -> Void? in
                 switch event {
-                case .damagedState(partition, _): isStateReported = true
+                case .corruptState(partition, _): isStateReported = true
                 case .inconsistent(partition): isLossReported = true
                 default: return nil
                 }
@@ -165,14 +165,14 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `after many damaged records were replaced the digest is right again, also the stored one`() throws {
+    @Test func `after many corrupt records were replaced the digest is right again, also the stored one`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
         for number in 0..<20 { try storage.write(partition, try key("k\(number)"), 5, "v") }
         fixture.flush()
         let keys = try (0..<10).map { try key("k\($0)") }
-        backend.state.withLock { $0.damaged.formUnion(keys) }
+        backend.state.withLock { $0.corrupt.formUnion(keys) }
         for key in keys {
             storage.put(partition, key, record(key, 6, "v"), replacing: nil)
             try storage.recomputeDigest(of: partition)

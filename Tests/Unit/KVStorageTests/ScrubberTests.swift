@@ -27,9 +27,9 @@ import Testing
         try backend.apply([.put(PartitionID(UInt16(partition)), key, record(key, 1, value))])
     }
 
-    private func damage(_ name: String) throws {
+    private func corruption(_ name: String) throws {
         let key = try key(name)
-        backend.state.withLock { _ = $0.damaged.insert(key) }
+        backend.state.withLock { _ = $0.corrupt.insert(key) }
     }
 
     private func scrubber(
@@ -43,20 +43,20 @@ import Testing
     }
 
     @Test(arguments: 0..<4)
-    func `damage in a record that nobody reads is found within one pass`(first: Int) throws {
-        try damage("k7")
-        try damage("k20")
+    func `corruption in a record that nobody reads is found within one pass`(first: Int) throws {
+        try corruption("k7")
+        try corruption("k20")
         var scrubber = scrubber(first: first)
         let clock = ManualClock()
         clock.finishPass(&scrubber)
-        #expect(reports.damaged == [try key("k20"), try key("k7")])
-        #expect(reports.passes.map(\.damaged) == [2])
+        #expect(reports.corrupt == [try key("k20"), try key("k7")])
+        #expect(reports.passes.map(\.corrupt) == [2])
         #expect(reports.inconsistent.isEmpty, "what is damaged is not gone")
-        #expect(scrubber.figures.records == 38)
-        #expect(scrubber.figures.bytes == 38 * 5 + 105)
+        #expect(scrubber.metrics.records == 38)
+        #expect(scrubber.metrics.bytes == 38 * 5 + 105)
         clock.finishPass(&scrubber)
-        #expect(reports.damaged.count == 4, "what was not repaired is found again")
-        #expect(scrubber.figures.passes == 2)
+        #expect(reports.corrupt.count == 4, "what was not repaired is found again")
+        #expect(scrubber.metrics.passes == 2)
     }
 
     @Test func `no more is read than the rate allows, records and bytes together`() throws {
@@ -64,9 +64,9 @@ import Testing
         let rate = 100_000
         var scrubber = scrubber(rate: rate)
         let clock = ManualClock()
-        while scrubber.figures.passes < 2 {
+        while scrubber.metrics.passes < 2 {
             clock.advance(&scrubber)
-            let cost = Int(scrubber.figures.records) * Scrubber.recordCost + Int(scrubber.figures.bytes)
+            let cost = Int(scrubber.metrics.records) * Scrubber.recordCost + Int(scrubber.metrics.bytes)
             // One page is read in advance, and charged afterwards.
             let ahead = 300_000 + 64 * Scrubber.recordCost
             #expect(cost <= Int(clock.now) * rate / 1000 + ahead)
@@ -80,13 +80,13 @@ import Testing
         let clock = ManualClock()
         clock.finishPass(&scrubber)
         #expect(clock.now < 10_000)
-        let records = scrubber.figures.records
+        let records = scrubber.metrics.records
         #expect(scrubber.step(now: 59_999) == .wait(1))
-        #expect(scrubber.figures.records == records)
+        #expect(scrubber.metrics.records == records)
         #expect(scrubber.step(now: 60_000) == .worked)
     }
 
-    @Test func `what changes while a page is read is no damage`() throws {
+    @Test func `what changes while a page is read is no corruption`() throws {
         let partition = PartitionID(1)
         let key = try key("k1")
         let changes: [[StorageOperation]] = [
@@ -107,8 +107,8 @@ import Testing
             }
             var scrubber = scrubber(moving)
             ManualClock().finishPass(&scrubber)
-            #expect(reports.damaged.isEmpty, "\(change)")
-            #expect(scrubber.figures.passes == 1)
+            #expect(reports.corrupt.isEmpty, "\(change)")
+            #expect(scrubber.metrics.passes == 1)
         }
     }
 
@@ -117,15 +117,15 @@ import Testing
         var scrubber = scrubber(moving)
         moving.failure.withLock { $0 = { _, _ in StorageError.unavailable("the server restarts") } }
         for _ in 0..<50 { clock.advance(&scrubber) }
-        #expect(scrubber.figures.passes == 0)
+        #expect(scrubber.metrics.passes == 0)
         moving.failure.withLock { $0 = { _, _ in nil } }
         clock.finishPass(&scrubber)
-        #expect(scrubber.figures.records == 40)
-        #expect(reports.damaged.isEmpty && reports.unreadable.isEmpty && reports.inconsistent.isEmpty)
+        #expect(scrubber.metrics.records == 40)
+        #expect(reports.corrupt.isEmpty && reports.unreadable.isEmpty && reports.inconsistent.isEmpty)
     }
 
     @Test func `a page that can't be read is taken apart, and the rest is read on`() throws {
-        try damage("k31")
+        try corruption("k31")
         let bad = try key("k16")
         let moving = MovingBackend(backend)
         moving.failure.withLock { hook in
@@ -133,13 +133,13 @@ import Testing
         }
         var scrubber = scrubber(moving)
         ManualClock().finishPass(&scrubber)
-        #expect(reports.damaged == [bad, try key("k31")])
+        #expect(reports.corrupt == [bad, try key("k31")])
         #expect(reports.unreadable.isEmpty)
-        #expect(scrubber.figures.records == 38)
+        #expect(scrubber.metrics.records == 38)
     }
 
     @Test func `a partition that can't be read to its end is reported, and the others are read`() throws {
-        try damage("k31")
+        try corruption("k31")
         let bad = try key("k16")
         let moving = MovingBackend(backend)
         moving.failure.withLock { hook in
@@ -148,9 +148,9 @@ import Testing
         var scrubber = scrubber(moving)
         ManualClock().finishPass(&scrubber)
         #expect(reports.unreadable == [1])
-        #expect(reports.damaged.isEmpty, "k31 lies behind the page")
+        #expect(reports.corrupt.isEmpty, "k31 lies behind the page")
         #expect(reports.passes.map(\.unreadable) == [1])
-        #expect(scrubber.figures.records > 26)
+        #expect(scrubber.metrics.records > 26)
     }
 
     @Test func `a partition that lost a record, or got an old one back, does not match its digest`() throws {
@@ -167,7 +167,7 @@ import Testing
         }
         clock.finishPass(&scrubber)
         #expect(reports.inconsistent == [0, 2])
-        #expect(reports.damaged.isEmpty)
+        #expect(reports.corrupt.isEmpty)
     }
 
     @Test func `nothing is compared while a flush may be amid its work, or when one came between`() throws {
@@ -192,11 +192,11 @@ import Testing
     }
 
     @Test func `a partition's state that fails verification is reported`() throws {
-        backend.state.withLock { _ = $0.damagedMetadata.insert(StorageCheckpoint.stateName) }
+        backend.state.withLock { _ = $0.corruptMetadata.insert(StorageCheckpoint.stateName) }
         var scrubber = scrubber()
         ManualClock().finishPass(&scrubber)
-        #expect(reports.damagedStates == [0, 1, 2, 3])
-        #expect(scrubber.figures.records == 40)
+        #expect(reports.corruptStates == [0, 1, 2, 3])
+        #expect(scrubber.metrics.records == 40)
     }
 
     @Test(arguments: [StorageError.Code.closed, .poisoned])
@@ -207,7 +207,7 @@ import Testing
         }
         var scrubber = scrubber()
         #expect(scrubber.step(now: 0) == .ended)
-        #expect(reports.passes.isEmpty && reports.damaged.isEmpty && reports.unreadable.isEmpty)
+        #expect(reports.passes.isEmpty && reports.corrupt.isEmpty && reports.unreadable.isEmpty)
     }
 
     @Test func `the thread's loop waits for the rate, rests while paused, and ends when told to`() throws {
@@ -216,16 +216,16 @@ import Testing
             time.now.load(ordering: .relaxed)
         }
         #expect(thread.step() == .worked)
-        let first = thread.figures.records
+        let first = thread.metrics.records
         #expect(first == 1, "a page is what an eighth of a second pays for, but one record at least")
         #expect(thread.step() == .retryLater)
         time.now.store(60_000, ordering: .relaxed)
         thread.setPaused(true)
         #expect(thread.step() == .idle)
-        #expect(thread.figures.records == first)
+        #expect(thread.metrics.records == first)
         thread.setPaused(false)
         #expect(thread.step() == .worked)
-        #expect(thread.figures.records > first)
+        #expect(thread.metrics.records > first)
         thread.finish()
         #expect(thread.step() == .ended)
     }
@@ -240,9 +240,9 @@ final class ManualClock {
     }
 
     func finishPass(_ scrubber: inout Scrubber) {
-        let target = scrubber.figures.passes + 1
+        let target = scrubber.metrics.passes + 1
         var left = 100_000
-        while scrubber.figures.passes < target, left > 0 {
+        while scrubber.metrics.passes < target, left > 0 {
             left -= 1
             advance(&scrubber)
         }
@@ -262,8 +262,8 @@ final class Reports: Sendable {
     private var all: [StorageEvent] { events.withLock { $0 } }
 
     /// In order of keys.
-    var damaged: [Key] {
-        all.compactMap { if case .damaged(_, let key, _) = $0 { key } else { nil } }.sorted()
+    var corrupt: [Key] {
+        all.compactMap { if case .corruptRecord(_, let key, _) = $0 { key } else { nil } }.sorted()
     }
     var unreadable: [UInt16] {
         all.compactMap { if case .unreadable(let partition, _) = $0 { partition.rawValue } else { nil } }
@@ -271,8 +271,8 @@ final class Reports: Sendable {
     var inconsistent: [UInt16] {
         all.compactMap { if case .inconsistent(let partition) = $0 { partition.rawValue } else { nil } }
     }
-    var damagedStates: [UInt16] {
-        all.compactMap { if case .damagedState(let partition, _) = $0 { partition.rawValue } else { nil } }
+    var corruptStates: [UInt16] {
+        all.compactMap { if case .corruptState(let partition, _) = $0 { partition.rawValue } else { nil } }
     }
     var passes: [ScrubPass] {
         all.compactMap { if case .scrubbed(let pass) = $0 { pass } else { nil } }

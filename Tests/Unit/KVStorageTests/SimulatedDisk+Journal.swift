@@ -5,14 +5,14 @@ extension SimulatedDisk {
     /// A disk with an empty directory for a journal.
     static func withJournal() -> SimulatedDisk {
         var image = DiskImage()
-        image.makeFolder("/journal")
-        image.syncFolder("/")
+        image.makeDirectory("/journal")
+        image.syncDirectory("/")
         return SimulatedDisk(image)
     }
 
-    var journal: JournalFolder { JournalFolder(disk: self, path: "/journal") }
+    var journal: JournalDirectory { JournalDirectory(disk: self, path: "/journal") }
 
-    func damageSegment(_ number: UInt64, _ body: (inout [UInt8]) -> Void) {
-        damage("/journal/segment-\(hexadecimal(number))", body)
+    func corruptionSegment(_ number: UInt64, _ body: (inout [UInt8]) -> Void) {
+        corruption("/journal/segment-\(hexadecimal(number))", body)
     }
 }

@@ -12,14 +12,14 @@ import Testing
         func pick<Value>(_ values: Value...) -> Value { values[Int(random.below(UInt64(values.count)))] }
         func size() -> Int { Int(random.below(1 << pick(1, 12, 20, 24, 25, 27, 28))) }
         return (0..<30_000).map { _ in
-            let room = FreeSpace(
+            let space = FreeSpace(
                 free: size(), reusable: pick(0, size()), diskReserve: pick(0, 32 << 20, 128 << 20),
                 unflushed: pick(0, size() / 8), unwritten: pick(0, size() / 8), allocated: pick(0, 16 << 20),
                 journalReserve: pick(nil, 7 << 20, 56 << 20), ballast: pick(1 << 20, 8 << 20), ballastFile: 256 << 10)
             var policy = SpacePolicy(
                 disk: pick(.writable, .writable, .writable, .low, .low, .blocked, .corrupt),
                 buffer: pick(.below, .below, .below, .over, .farOver), backlog: pick(.below, .below, .over, .farOver),
-                isFlushBlocked: pick(false, false, true), room: pick(room, room, room, nil))
+                isFlushBlocked: pick(false, false, true), space: pick(space, space, space, nil))
             // A ballast that is in use makes the disk count as full.
             policy.takesDeletesOnly = policy.disk != .writable && pick(false, true)
             var write = pick(
@@ -29,7 +29,7 @@ import Testing
             )
             // Only in this state does a large write reach the arithmetic.
             guard pick(false, true) else { return (policy, write) }
-            return (SpacePolicy(room: room), SpacePolicy.Write(.values, bytes: 1 + Int(random.below(32 << 20))))
+            return (SpacePolicy(space: space), SpacePolicy.Write(.values, bytes: 1 + Int(random.below(32 << 20))))
         }
     }()
 
@@ -52,16 +52,16 @@ import Testing
     /// The cases of a full disk, with a removal of up to 4 MiB and a journal that has used some of its reserve.
     private static let removals: [Case] = cases.enumerated().compactMap { index, state in
         var policy = state.policy
-        let capacity = policy.room?.journalReserve ?? 0
-        policy.room?.reserveCapacity = capacity
-        policy.room?.takenWhileFull = capacity * (index % 4) / 3
+        let capacity = policy.space?.journalReserve ?? 0
+        policy.space?.reserveCapacity = capacity
+        policy.space?.takenWhileFull = capacity * (index % 4) / 3
         return policy.disk == .writable ? nil : (policy, SpacePolicy.Write(.removals, bytes: 1 << (index % 23)))
     }
 
     @Test func `a full disk accepts a removal while its reserve is unused`() {
         let unused = Self.removals.filter { policy, _ in
             policy.disk == .low && policy.buffer == .below
-                && policy.room.map { $0.journalReserve == 56 << 20 && $0.takenWhileFull + $0.unwritten == 0 } == true
+                && policy.space.map { $0.journalReserve == 56 << 20 && $0.takenWhileFull + $0.unwritten == 0 } == true
         }
         #expect(unused.count > 20)
         #expect(unused.allSatisfy { decide($0) == .accept })
@@ -71,19 +71,19 @@ import Testing
         let accepted = Self.removals.filter { decide($0) == .accept }
         #expect(accepted.count > 100)
         for (var policy, write) in accepted {
-            let half = (policy.room?.reserveCapacity ?? 0) / 2
-            policy.room?.takenWhileFull += half
-            policy.room?.unflushed += half
-            policy.room?.unwritten += half
+            let half = (policy.space?.reserveCapacity ?? 0) / 2
+            policy.space?.takenWhileFull += half
+            policy.space?.unflushed += half
+            policy.space?.unwritten += half
             #expect(policy.mayUseReserve(bytes: write.bytes))
         }
     }
 
     @Test func `values leave the share for deletes in the segment that follows the reserve`() {
-        let room = FreeSpace(
+        let space = FreeSpace(
             free: 0, allocated: 16 << 20, reserveCapacity: 56 << 20, ballast: 8 << 20, ballastFile: 256 << 10,
             usedBallast: 4 << 20, isBallastShort: true)
-        #expect(room.journalBytesForValues == 8 << 20)
+        #expect(space.journalBytesForValues == 8 << 20)
     }
 
     @Test func `a delete never waits for a flush`() {
@@ -94,8 +94,8 @@ import Testing
         let found = counterexample(
             where: { decide($0) == .full && $0.policy.disk == .writable && !$0.write.isBlockedByPeers },
             rule: { policy, write in
-                guard let room = policy.room, policy.backlog == .below else { return false }
-                return room.free < 2 * (write.bytes * 5 / 4 + room.unflushed) + room.diskReserve
+                guard let space = policy.space, policy.backlog == .below else { return false }
+                return space.free < 2 * (write.bytes * 5 / 4 + space.unflushed) + space.diskReserve
             })
         #expect(found == nil)
     }
@@ -110,9 +110,11 @@ import Testing
     @Test func `a write that the reserves could not finish leaves the disk reserve untouched`() {
         let found = counterexample(
             where: {
-                decide($0) == .accept && $0.write.bytes > $0.policy.room.map { $0.journalReserve ?? $0.ballast } ?? .max
+                decide($0) == .accept
+                    && $0.write.bytes > $0.policy.space.map { $0.journalReserve ?? $0.ballast } ?? .max
             },
-            rule: { policy, write in policy.room.map { $0.free + $0.reusable - write.bytes >= $0.diskReserve } == true }
+            rule: { policy, write in policy.space.map { $0.free + $0.reusable - write.bytes >= $0.diskReserve } == true
+            }
         )
         #expect(found == nil)
     }
@@ -124,7 +126,7 @@ import Testing
             // The write buffer of a full disk would otherwise never be flushed.
             if policy.disk == .low, policy.buffer == .farOver { return policy.decide(asLeader: write) == .accept }
             // The reserves could not finish the write.
-            guard let room = policy.room, write.bytes > room.journalReserve ?? room.ballast * 3 / 4 else {
+            guard let space = policy.space, write.bytes > space.journalReserve ?? space.ballast * 3 / 4 else {
                 return false
             }
             return policy.decide(asLeader: write) == .full && ReleasedPolicy(policy).decide(asLeader: write) == .accept
@@ -147,18 +149,18 @@ private struct ReleasedPolicy {
     init(_ state: SpacePolicy) { self.state = state }
 
     func decide(asLeader write: SpacePolicy.Write) -> SpacePolicy.Decision {
-        let (refusesWrites, isAhead) = (state.disk != .writable, state.backlog != .below)
+        let (rejectsWrites, isAhead) = (state.disk != .writable, state.backlog != .below)
         let (freesSpace, areNotes) = (write.kind == .deletes, write.kind != .values)
         if state.disk == .corrupt { return .corrupt }
-        if refusesWrites, !(state.disk == .low && areNotes) { return .full }
+        if rejectsWrites, !(state.disk == .low && areNotes) { return .full }
         if write.isBlockedByPeers { return .full }
         if state.buffer != .below {
             guard state.buffer != .farOver else { return .overloaded }
-            if refusesWrites { return .accept }
+            if rejectsWrites { return .accept }
             guard !state.isFlushBlocked, write.fitsAllowance else { return .overloaded }
         }
         guard isAhead || hasSpace(write.bytes * 5 / 4) || areNotes else { return .full }
-        return isAhead && !freesSpace && !refusesWrites ? .delay : .accept
+        return isAhead && !freesSpace && !rejectsWrites ? .delay : .accept
     }
 
     func isTooFull(_ bytes: Int) -> Bool {
@@ -168,9 +170,9 @@ private struct ReleasedPolicy {
     }
 
     private func hasSpace(_ bytes: Int) -> Bool {
-        guard bytes > 256 << 10, let room = state.room, bytes > room.ballast / 4 else { return true }
-        let needed = bytes + room.unflushed
-        let forJournal = needed <= room.allocated ? 0 : needed
-        return forJournal <= room.free && needed - room.reusable <= room.free - forJournal
+        guard bytes > 256 << 10, let space = state.space, bytes > space.ballast / 4 else { return true }
+        let needed = bytes + space.unflushed
+        let forJournal = needed <= space.allocated ? 0 : needed
+        return forJournal <= space.free && needed - space.reusable <= space.free - forJournal
     }
 }

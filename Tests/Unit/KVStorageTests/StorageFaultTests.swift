@@ -7,10 +7,10 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct StorageFaultTests {
-    let place: TestFolder
+    let place: TestDirectory
     let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test func `a failed sync poisons the storage for good`() throws {
         let disk = SimulatedDisk()

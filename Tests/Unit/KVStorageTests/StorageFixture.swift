@@ -11,24 +11,24 @@ final class StorageFixture {
     static let partitions = 4
     static let seed: UInt64 = 42
 
-    let folder: DataFolder
+    let directory: DataDirectory
     let backend: FakeBackend
     let storage: NodeStorage
     let events: Monitor<[StorageEvent]>
 
     init(
-        _ place: TestFolder, disk: (any StorageDisk)? = nil, backend: FakeBackend,
+        _ place: TestDirectory, disk: (any StorageDisk)? = nil, backend: FakeBackend,
         settings: NodeStorage.Settings = StorageFixture.small
     ) throws {
-        let folder = try DataFolder(
+        let directory = try DataDirectory(
             path: disk == nil ? place.path : "/data", backendType: "fake", disk: disk ?? SystemDisk(),
             newIdentity: UInt64.random(in: 1...UInt64.max))
         let events = Monitor<[StorageEvent]>([])
-        self.folder = folder
+        self.directory = directory
         self.backend = backend
         self.events = events
         storage = try NodeStorage(
-            folder: folder, backend: backend, partitions: StorageFixture.partitions, settings: settings,
+            directory: directory, backend: backend, partitions: StorageFixture.partitions, settings: settings,
             driver: .threads
         ) { event in
             events.update { $0.append(event) }

@@ -36,9 +36,10 @@ import Testing
     }
 
     @Test func `syncs and backend lookups are counted, but not scans or buffered keys`() throws {
-        let folder = try DataFolder(path: "/data", backendType: "fake", disk: SimulatedDisk(), newIdentity: 7)
+        let directory = try DataDirectory(path: "/data", backendType: "fake", disk: SimulatedDisk(), newIdentity: 7)
         let storage = try NodeStorage(
-            folder: folder, backend: FakeBackend(), partitions: 1, settings: StorageFixture.small, driver: .caller,
+            directory: directory, backend: FakeBackend(), partitions: 1, settings: StorageFixture.small,
+            driver: .caller,
             clock: clock
         ) { _ in }
         try storage.write(partition, try key("buffered"), 1, "v")

@@ -99,9 +99,9 @@ import Testing
     }
 
     @Test func `a released store belongs to the directory in its checkpoint`() throws {
-        let checkpoint = StorageCheckpoint(position: 3, folder: 0x0102_0304_0506_0708, seed: 5, partitions: 4)
+        let checkpoint = StorageCheckpoint(position: 3, directory: 0x0102_0304_0506_0708, seed: 5, partitions: 4)
         try store.apply([.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)])
-        try ownership.claim(for: checkpoint.folder)
+        try ownership.claim(for: checkpoint.directory)
         let error = #expect(throws: StorageError.self) { try ownership.claim(for: 9, adoptsData: true) }
         #expect(error?.message == StoreOwnership.foreign.message)
         #expect(store.state.withLock { $0.batches.count } == 1)

@@ -9,10 +9,10 @@ import Testing
     private let first = PartitionID(0)
     private let second = PartitionID(1)
     private let fixture: StorageFixture
-    private let place: TestFolder
+    private let place: TestDirectory
 
     init() throws {
-        place = try TestFolder(isCreated: false)
+        place = try TestDirectory(isCreated: false)
         fixture = try StorageFixture(place, backend: FakeBackend())
     }
 

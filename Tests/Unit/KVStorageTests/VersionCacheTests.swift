@@ -7,10 +7,10 @@ import Testing
 @testable import KVStorage
 
 @Suite struct VersionCacheTests {
-    let place: TestFolder
+    let place: TestDirectory
     let partition = PartitionID(1)
 
-    init() throws { place = try TestFolder(isCreated: false) }
+    init() throws { place = try TestDirectory(isCreated: false) }
 
     private func version(_ sequence: UInt64) -> Version {
         Version(ballot: Ballot(counter: 7, node: NodeID(3)), sequence: sequence)
@@ -43,7 +43,7 @@ import Testing
         #expect(told > 1_000)
     }
 
-    @Test func `an engine is not asked again for what a record replaces`() throws {
+    @Test func `a backend is not asked again for what a record replaces`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -67,14 +67,14 @@ import Testing
     }
 
     /// A recomputed digest includes the record as unreadable, and exactly that must be subtracted when it is replaced.
-    @Test func `what is damaged or gone when a digest is computed anew is forgotten`() throws {
+    @Test func `what is corrupt or gone when a digest is computed anew is forgotten`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
         let broken = try key("b")
         for name in ["a", "b", "c"] { try storage.write(partition, try key(name), 1, "v") }
         fixture.flush()
-        backend.state.withLock { _ = $0.damaged.insert(broken) }
+        backend.state.withLock { _ = $0.corrupt.insert(broken) }
         #expect(try storage.version(partition, broken) != nil)
         try storage.recomputeDigest(of: partition)
         #expect { try storage.version(partition, broken) } throws: { ($0 as? StorageError)?.code == .damaged }

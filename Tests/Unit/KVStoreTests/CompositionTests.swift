@@ -66,10 +66,10 @@ import Testing
         let node = try StoreNode(
             "a", backend: .sqlite("data/"), policy: ReplicationPolicy(replicas: 2, write: 2, read: 1), members: members,
             listenHost: "::", securityDirectory: "/etc/app", settings: ["redis.database": "jobs", "weight": 50])
-        let folder = try TestFolder()
-        try node.configurationJSON.write(toFile: "\(folder.path)/cluster.json", atomically: true, encoding: .utf8)
+        let directory = try TestDirectory()
+        try node.configurationJSON.write(toFile: "\(directory.path)/cluster.json", atomically: true, encoding: .utf8)
         #expect(
-            try StoreNode("b", configurationFile: "\(folder.path)/cluster.json").configurationJSON
+            try StoreNode("b", configurationFile: "\(directory.path)/cluster.json").configurationJSON
                 == node.configurationJSON)
         let compact = node.configurationJSON.filter { !$0.isWhitespace }
         for part in [
@@ -81,7 +81,7 @@ import Testing
         ] {
             #expect(compact.contains(part), "\(part) is not in \(compact)")
         }
-        #expect(try problem { try StoreNode("a", configurationFile: "\(folder.path)/none") }.contains("cannot open"))
+        #expect(try problem { try StoreNode("a", configurationFile: "\(directory.path)/none") }.contains("cannot open"))
     }
 
     @Test func `settings accept text, which becomes a number or a Boolean only where one is needed`() throws {

@@ -67,7 +67,7 @@ private let receivedSignals = Atomic(0)
 
     @Test func `a node from a configuration file continues with the data of one from values`() async throws {
         let site = try Site()
-        let (node, path) = (try site.node(), site.folder.path + "/cluster.json")
+        let (node, path) = (try site.node(), site.directory.path + "/cluster.json")
         try await node.withStore { _ = try await $0.put("key", "value") }
         try node.configurationJSON.write(toFile: path, atomically: false, encoding: .utf8)
         let fromFile = try StoreNode("node1", configurationFile: path)

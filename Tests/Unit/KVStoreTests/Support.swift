@@ -14,16 +14,16 @@ import Testing
 /// One node's directory and ports, for tests that run the node themselves.
 final class Site: Sendable {
     static let partitions = 4
-    let folder: TestFolder
+    let directory: TestDirectory
     let log = LogRecorder()
     private let ports: [ReservedPort]
 
     init() throws {
-        folder = try TestFolder()
+        directory = try TestDirectory()
         ports = try (0..<3).map { _ in try ReservedPort() }
     }
 
-    var path: String { folder.path + "/data" }
+    var path: String { directory.path + "/data" }
 
     func member(_ name: String = "node1") -> StoreNode.Member {
         StoreNode.Member(name, port: ports[0].number, peerPort: ports[1].number, controlPort: ports[2].number)

@@ -9,14 +9,14 @@ import Testing
 /// Links between nodes that have certificates.
 @Suite struct EncryptionTests {
     private static func certificates(_ names: [String]) throws -> [String: ClusterCertificates] {
-        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-peers-\(UUID())")
-        try folder.create()
-        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
-        try folder.makeAuthority(cluster: "test")
+        let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-peers-\(UUID())")
+        try directory.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
+        try directory.makeAuthority(cluster: "test")
         var certificates: [String: ClusterCertificates] = [:]
         for name in names {
-            _ = try folder.makeCertificate(.init(name: name, hosts: ["127.0.0.1"]))
-            certificates[name] = try ClusterCertificates(folder: folder.path, name: name)
+            _ = try directory.makeCertificate(.init(name: name, hosts: ["127.0.0.1"]))
+            certificates[name] = try ClusterCertificates(directory: directory.path, name: name)
         }
         return certificates
     }
@@ -46,7 +46,7 @@ import Testing
             await first.log.connections(to: 2)
             address.certifiedSince = .max
             first.network.update(peers: [address])
-            await first.log.turnedAway("an earlier node of that name")
+            await first.log.rejected("an earlier node of that name")
             #expect(first.network.connected.isEmpty)
             await first.network.shutdown()
             await second.network.shutdown()
@@ -71,7 +71,7 @@ import Testing
                 let other = TestNode(2, certificates: certificates["node3"], group: group)
                 _ = try await other.network.start()
                 other.network.update(peers: [node.address(port: port)])
-                await node.log.turnedAway("presented a certificate that was not issued to node2")
+                await node.log.rejected("presented a certificate that was not issued to node2")
                 await other.network.shutdown()
             default:
                 let other = TestNode(2, certificates: strangers["node2"], group: group)

@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    private static func folder(_ level: Int) -> URL {
+    private static func directory(_ level: Int) -> URL {
         Repository.releases.appending(path: "level-\(level)")
     }
 
@@ -33,7 +33,7 @@ import Testing
     }
 
     private static func messages(_ level: Int) throws -> [Golden] {
-        try frames(at: folder(level).appending(path: "messages.txt").path)
+        try frames(at: directory(level).appending(path: "messages.txt").path)
     }
 
     /// The same frame, encoded again from the decoded content.
@@ -46,8 +46,8 @@ import Testing
                 let hello = try PeerHello(content)
                 #expect(hello.level == level)
                 return hello.frame(kind, allocator: allocator)
-            case .ping: return PeerNotice.ping(allocator: allocator)
-            case .turnedAway: return PeerNotice.turnedAway(PeerNotice.reason(content), allocator: allocator)
+            case .ping: return PeerControlFrame.ping(allocator: allocator)
+            case .rejected: return PeerControlFrame.rejected(PeerControlFrame.reason(content), allocator: allocator)
             case .messages:
                 var messages: [PeerMessage] = []
                 #expect(try PeerCodec.decode(content, into: &messages) == 0)
@@ -105,6 +105,6 @@ import Testing
                 lines += "\(bytes[5]) \(digits.joined())\n"
             }
         }
-        try lines.write(to: Self.folder(level).appending(path: "messages.txt"), atomically: true, encoding: .utf8)
+        try lines.write(to: Self.directory(level).appending(path: "messages.txt"), atomically: true, encoding: .utf8)
     }
 }

@@ -43,7 +43,7 @@ import Testing
             restored.network.update(level: level)
             restored.network.update(peers: [witness.address(port: try await witness.network.start())])
             _ = try await restored.network.start()
-            await restored.log.turnedAway("rolled back")
+            await restored.log.rejected("rolled back")
             let received = journal(await restored.log.messages(0, from: 2).joined())
             let expected = level == 8 ? JournalMessage.remembered(mark) : nil
             #expect(received.first == expected)

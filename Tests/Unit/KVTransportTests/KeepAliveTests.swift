@@ -26,19 +26,19 @@ import Testing
                     guard action != .none, action != .close else { continue }
                     pings[side] += 1
                     if action == .largePings { largePings[side] += 1 }
-                    sides[side].hasSaid = true
+                    sides[side].hasSent = true
                     guard !isCut else { continue }
-                    sides[1 - side].hasHeard = true
+                    sides[1 - side].hasReceived = true
                     sides[1 - side].isPeerIdle = action == .idlePing
                 }
             }
         }
 
         mutating func sendMessage() {
-            sides[0].hasSaid = true
+            sides[0].hasSent = true
             sides[0].hasCarriedMessages = true
             guard !isCut else { return }
-            sides[1].hasHeard = true
+            sides[1].hasReceived = true
             sides[1].hasCarriedMessages = true
         }
     }

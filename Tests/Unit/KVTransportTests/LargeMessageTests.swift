@@ -83,10 +83,10 @@ import Testing
             PeerPiece(total: total, offset: offset, part: ByteBuffer(repeating: 1, count: count))
         }
         for wrong in [piece(10, 1, 2), piece(10, 0, 11), piece(10, 0, 0), piece(PeerCodec.maximumFrameLength, 0, 5)] {
-            var assembly = PeerAssembly()
+            var assembly = IncomingLargeFrame()
             #expect(throws: PeerCodecError.self) { try assembly.add(wrong) }
         }
-        var assembly = PeerAssembly()
+        var assembly = IncomingLargeFrame()
         #expect(try assembly.add(piece(10, 0, 4)) == nil)
         #expect(throws: PeerCodecError.self) { try assembly.add(piece(10, 3, 4)) }
         #expect(try assembly.add(piece(10, 4, 6))?.readableBytes == 10)

@@ -17,10 +17,10 @@ import Testing
     /// The content of a frame: without length and kind.
     private func content(_ frame: ByteBuffer) -> [UInt8] { Array(frame.readableBytesView.dropFirst(5)) }
 
-    private func decode(_ bytes: [UInt8]) throws -> (messages: [PeerMessage], damaged: Int) {
+    private func decode(_ bytes: [UInt8]) throws -> (messages: [PeerMessage], corrupt: Int) {
         var messages: [PeerMessage] = []
-        let damaged = try bytes.withUnsafeBytes { try PeerCodec.decode($0, into: &messages) }
-        return (messages, damaged)
+        let corrupt = try bytes.withUnsafeBytes { try PeerCodec.decode($0, into: &messages) }
+        return (messages, corrupt)
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>) func `every message comes out as it went in`(seed: UInt64) throws {
@@ -29,7 +29,7 @@ import Testing
         let frames = frames(messages)
         #expect(frames.count == 1)
         let decoded = try decode(content(frames[0]))
-        #expect(decoded.damaged == 0)
+        #expect(decoded.corrupt == 0)
         #expect(decoded.messages.map(Compared.init) == messages.map(Compared.init), "seed \(seed)")
     }
 
@@ -64,7 +64,7 @@ import Testing
                 // Either result is acceptable, as long as nothing crashes the process.
                 do {
                     let decoded = try decode(changed)
-                    #expect(decoded.messages.count + decoded.damaged > 0)
+                    #expect(decoded.messages.count + decoded.corrupt > 0)
                 } catch {
                     #expect(error is PeerCodecError)
                 }
@@ -117,7 +117,7 @@ import Testing
         #expect(throws: PeerCodecError.unknownTag(.message, 0x80 | 100)) { try decode([0x80 | 100]) }
     }
 
-    @Test func `a damaged record is left out and counted`() throws {
+    @Test func `a corrupt record is left out and counted`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let key = try Key("a")
         var record = Record(key: key, version: .zero, value: [1, 2, 3])
@@ -127,7 +127,7 @@ import Testing
             .known(round: 2, key, nil),
         ]
         let decoded = try decode(content(frames(messages.map { .machine(PartitionID(1), header, $0) })[0]))
-        #expect(decoded.damaged == 3)
+        #expect(decoded.corrupt == 3)
         let expected: [Message] = [.confirm(round: 1), .known(round: 2, key, nil)]
         #expect(
             decoded.messages.map(Compared.init)

@@ -8,46 +8,46 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct PeerGreetingTests {
     /// Starts node 2, which knows node 1 with incarnation 1 and boot 5. Sends it a greeting, and checks that it is
     /// rejected for `reason`.
-    private func answer(to greeting: ByteBuffer, turnedAway reason: String) async throws {
+    private func resolution(to greeting: ByteBuffer, rejected reason: String) async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
             node.network.update(peers: [TestNode.unreachable(1, boot: 5)])
             let port = try await node.network.start()
-            let answer = try await BareConnection.open(port: port, group: group).exchange([greeting])
-            #expect(answer.count > 5 && answer[4] == 3)
-            #expect(String(decoding: answer.dropFirst(5), as: UTF8.self).contains(reason))
-            await node.log.turnedAway(reason)
-            #expect(node.network.counters.turnedAway == 1)
+            let response = try await BareConnection.open(port: port, group: group).exchange([greeting])
+            #expect(response.count > 5 && response[4] == 3)
+            #expect(String(decoding: response.dropFirst(5), as: UTF8.self).contains(reason))
+            await node.log.rejected(reason)
+            #expect(node.network.counters.rejected == 1)
             await node.network.shutdown()
         }
     }
 
     @Test func `another cluster is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 2, cluster: 8, boot: 5), turnedAway: "another cluster")
+        try await resolution(to: hello(from: 1, to: 2, cluster: 8, boot: 5), rejected: "another cluster")
     }
 
     @Test func `another incarnation is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), turnedAway: "a different data directory")
+        try await resolution(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), rejected: "a different data directory")
     }
 
     @Test func `a lower boot than in the list is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 2, boot: 4), turnedAway: "rolled back")
+        try await resolution(to: hello(from: 1, to: 2, boot: 4), rejected: "rolled back")
     }
 
     @Test func `an unknown node is turned away`() async throws {
-        try await answer(to: hello(from: 9, to: 2, boot: 5), turnedAway: "not in this node's cluster map")
+        try await resolution(to: hello(from: 9, to: 2, boot: 5), rejected: "not in this node's cluster map")
     }
 
     @Test func `someone who looks for another node is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 3, boot: 5), turnedAway: "expected node 3")
+        try await resolution(to: hello(from: 1, to: 3, boot: 5), rejected: "expected node 3")
     }
 
     @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this program doesn't know is turned away`(
         level: Int
     ) async throws {
-        try await answer(
+        try await resolution(
             to: hello(from: 1, to: 2, boot: 5, version: UInt16(level)),
-            turnedAway: "level \(level) is not supported")
+            rejected: "level \(level) is not supported")
     }
 
     @Test func `a lower boot than an earlier connection showed is turned away`() async throws {
@@ -61,11 +61,11 @@ import Testing
                 var parts = inbound.makeAsyncIterator()
                 #expect(try await parts.next() != nil)
             }
-            let answer = try await BareConnection.open(port: port, group: group).exchange([
+            let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2, boot: 5)
             ])
-            #expect(answer.count > 5 && answer[4] == 3)
-            await node.log.turnedAway("rolled back")
+            #expect(response.count > 5 && response[4] == 3)
+            await node.log.rejected("rolled back")
             await node.network.shutdown()
         }
     }
@@ -77,8 +77,8 @@ import Testing
             let secondPort = try await second.network.start()
             first.network.update(peers: [second.address(port: secondPort)])
             let firstPort = try await first.network.start()
-            await first.log.turnedAway("not in this node's cluster map")
-            await second.log.turnedAway("not in this node's cluster map")
+            await first.log.rejected("not in this node's cluster map")
+            await second.log.rejected("not in this node's cluster map")
             second.network.update(peers: [first.address(port: firstPort)])
             await first.log.connections(to: 2)
             await second.log.connections(to: 1)
@@ -94,7 +94,7 @@ import Testing
             let port = try await other.network.start()
             first.network.update(peers: [TestNode(2, group: group).address(port: port)])
             _ = try await first.network.start()
-            await first.log.turnedAway("expected node 2")
+            await first.log.rejected("expected node 2")
             #expect(first.network.connected.isEmpty)
             await first.network.shutdown()
             await other.network.shutdown()
@@ -127,10 +127,10 @@ import Testing
                 try await newOut.write(frame([confirm(4)]))
                 #expect(rounds(await node.log.messages(3)) == [1, 2, 4])
                 // The older of two connections must not replace the newer one.
-                let answer = try await BareConnection.open(port: port, group: group).exchange([
+                let response = try await BareConnection.open(port: port, group: group).exchange([
                     hello(from: 1, to: 2, generation: 1), frame([confirm(5)]),
                 ])
-                #expect(answer.isEmpty || answer[4] == 3)
+                #expect(response.isEmpty || response[4] == 3)
                 try await newOut.write(frame([confirm(6)]))
                 #expect(rounds(await node.log.messages(4)) == [1, 2, 4, 6])
             }
@@ -142,11 +142,11 @@ import Testing
         try await withGroup { group in
             let (original, node) = (TestNode(1, group: group), TestNode(2, group: group))
             let (_, port) = try await connect(original, node)
-            let answer = try await BareConnection.open(port: port, group: group).exchange([
+            let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2, generation: .max), frame([confirm(1)]),
             ])
-            #expect(answer.isEmpty || answer[4] == 3)
-            await node.log.turnedAway("copy of its data directory")
+            #expect(response.isEmpty || response[4] == 3)
+            await node.log.rejected("copy of its data directory")
             original.send([2], to: 2)
             #expect(rounds(await node.log.messages(1)) == [2])
             await original.network.shutdown()
@@ -198,9 +198,11 @@ import Testing
             let (_, port) = try await connect(first, second)
             var random = RandomMessages(seed: 11)
             for text in ["GET / HTTP/1.1\r\n\r\n", "\u{1}\0\0\0x", "\u{5}\0\0\0\u{5}aaaa"] {
-                let answer = try await BareConnection.open(port: port, group: group).exchange([ByteBuffer(string: text)]
+                let response = try await BareConnection.open(port: port, group: group).exchange([
+                    ByteBuffer(string: text)
+                ]
                 )
-                #expect(answer.isEmpty)
+                #expect(response.isEmpty)
             }
             for _ in 0..<20 {
                 let bytes = [9, 0, 0, 0, UInt8(random.number(below: 8))] + random.bytes(60) + [0, 0, 0, 0, 0, 0, 0, 0]
@@ -210,7 +212,7 @@ import Testing
             first.send([1], to: 2)
             #expect(rounds(await second.log.messages(1)) == [1])
             // The node may have been rejected before its peer knew it. Nothing has happened since they connected.
-            #expect(first.log.events.count { if case .turnedAway = $0 { false } else { true } } == 1)
+            #expect(first.log.events.count { if case .rejected = $0 { false } else { true } } == 1)
             await first.network.shutdown()
             await second.network.shutdown()
         }
@@ -224,10 +226,10 @@ import Testing
             let before = ByteBuffer(bytes: [0, 0, 16, 0])
             #expect(try await BareConnection.open(port: port, group: group).exchange([before]).isEmpty)
             let after = ByteBuffer(bytes: [1, 0, 0, 5])
-            let answer = try await BareConnection.open(port: port, group: group).exchange([
+            let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2), after,
             ])
-            #expect(answer.isEmpty || answer[4] == 2)
+            #expect(response.isEmpty || response[4] == 2)
             #expect(node.network.counters.malformed == 2)
             await node.network.shutdown()
         }
@@ -236,7 +238,7 @@ import Testing
     @Test func `strangers beyond the bound are closed`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
-            settings.maximumStrangers = 2
+            settings.maximumUnidentified = 2
             settings.silence = .seconds(30)
             let node = TestNode(2, settings: settings, group: group)
             let port = try await node.network.start()

@@ -143,7 +143,7 @@ import Testing
             first.network.update(peers: [])
             await first.log.disconnections(2, from: 2)
             await moved.log.disconnections(from: 1)
-            await moved.log.turnedAway("not in this node's cluster map")
+            await moved.log.rejected("not in this node's cluster map")
             #expect(first.network.connected.isEmpty)
             await first.network.shutdown()
             await moved.network.shutdown()

@@ -121,7 +121,7 @@ struct RandomMessages {
         case 26: return .copiedAll(round: word())
         case 28: return .register(register())
         case 29: return .promised(digest(), .found(register()))
-        case 30: return .promised(digest(), .damaged)
+        case 30: return .promised(digest(), .corrupt)
         case 31:
             let keys = (0..<number(below: 5)).map { _ in self.key() }
             return .verify(round: word(), VersionClaim(keys: keys, buckets: word(), versions: word()))
@@ -243,7 +243,7 @@ struct RandomMessages {
             return .list(records(), reach: reach, unable: (0..<number(below: 5)).map { _ in partition() })
         case 15: return .replica(.holds(record(key), isLeader: flag()))
         case 16: return .replica(.missing(isLeader: flag()))
-        case 17: return .replica(.damaged(isLeader: flag()))
+        case 17: return .replica(.corruptRecord(isLeader: flag()))
         case 19:
             return .outcome(
                 .transacted(

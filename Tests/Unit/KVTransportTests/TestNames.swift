@@ -26,11 +26,11 @@ final class TestNames: Sendable {
     /// The number of lookups of a name, including those in progress.
     func count(_ name: String) -> Int { asked.withLock { $0[name] ?? 0 } }
 
-    func lookUp(_ name: String) -> PeerNames.Answer {
+    func lookUp(_ name: String) -> PeerResolver.Resolution {
         asked.withLock { $0[name, default: 0] += 1 }
         while true {
             switch self[name] {
-            case .at(let address): return PeerNames.literal(address).map { .found([$0]) } ?? .failed("no address")
+            case .at(let address): return PeerResolver.literal(address).map { .found([$0]) } ?? .failed("no address")
             case .unknown: return .failed("name or service not known")
             // Stands in for a system call that blocks.
             case .hangs: usleep(1_000)

@@ -51,8 +51,8 @@ final class EventLog: Sendable {
         await until { $0.count { if case .disconnected(NodeID(node)) = $0 { true } else { false } } >= count }
     }
 
-    func turnedAway(_ text: String) async {
-        await until { $0.contains { if case .turnedAway(let why) = $0 { why.contains(text) } else { false } } }
+    func rejected(_ text: String) async {
+        await until { $0.contains { if case .rejected(let why) = $0 { why.contains(text) } else { false } } }
     }
 
     /// Waits for this many messages, and returns them in order, grouped by the batches that they arrived in.
@@ -79,7 +79,7 @@ struct TestNode: Sendable {
         identity = NodeIdentity(
             cluster: cluster, node: NodeID(node), name: "node\(node)", incarnation: incarnation, boot: boot)
         let log = log
-        var lookUp = PeerNames.system
+        var lookUp = PeerResolver.system
         if let names { lookUp = { names.lookUp($0) } }
         network = PeerNetwork(
             identity: identity, listen: ("127.0.0.1", port), loop: group.next(), settings: settings,
@@ -144,17 +144,17 @@ struct BareConnection {
     /// Writes, then reads until the other side closes, and returns the received bytes. A reset counts as a close.
     func exchange(_ frames: [ByteBuffer]) async throws -> [UInt8] {
         try await channel.executeThenClose { inbound, outbound in
-            var answer: [UInt8] = []
+            var response: [UInt8] = []
             do {
                 for frame in frames { try await outbound.write(frame) }
-                for try await part in inbound { answer += Array(part.readableBytesView) }
+                for try await part in inbound { response += Array(part.readableBytesView) }
             } catch is IOError {
-                return answer
+                return response
             } catch ChannelError.ioOnClosedChannel {
                 // The node may close the connection after the first frame.
-                return answer
+                return response
             }
-            return answer
+            return response
         }
     }
 }

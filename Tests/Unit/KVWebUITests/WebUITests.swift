@@ -22,12 +22,12 @@ import Testing
         }
     }
 
-    @Test func `every file of the folder is served, and nothing else`() throws {
-        let folder = Repository.root.appending(path: "Sources/Controller/WebUI/Assets").standardizedFileURL
-        let files = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+    @Test func `every file of the directory is served, and nothing else`() throws {
+        let directory = Repository.root.appending(path: "Sources/Controller/WebUI/Assets").standardizedFileURL
+        let files = try FileManager.default.contentsOfDirectory(atPath: directory.path)
         #expect(Set(files.map { "/" + $0 }) == Set(WebUI.assets.map(\.path)))
         for file in files {
-            let content = try Data(contentsOf: folder.appending(path: file))
+            let content = try Data(contentsOf: directory.appending(path: file))
             #expect(WebUI.asset(path: "/" + file).map { Data($0.bytes) } == content, "\(file)")
         }
     }

@@ -64,10 +64,10 @@ package struct CompareDirectory: Sendable {
     package func withWorkspace<Value>(
         onLeftover: (StorageError) -> Void, _ body: (String) async throws -> Value
     ) async throws -> Value {
-        let folder = try BenchFolder(in: path, name: "compare")
+        let directory = try BenchDirectory(in: path, name: "compare")
         defer {
-            do throws(StorageError) { try folder.remove() } catch { onLeftover(error) }
+            do throws(StorageError) { try directory.remove() } catch { onLeftover(error) }
         }
-        return try await body(folder.path)
+        return try await body(directory.path)
     }
 }

@@ -21,15 +21,15 @@ extension CompareReport {
     private var table: [String] {
         let headings = CompareMetric.shown.map(\.heading)
         let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(cells)
-        let figures = BenchFormat.aligned(cells.map { [""] + $0 })
+        let metrics = BenchFormat.aligned(cells.map { [""] + $0 })
         let names = ["", "backend"] + rows.map(label)
-        let available = CompareText.width - (figures.first?.count ?? 0)
+        let available = CompareText.width - (metrics.first?.count ?? 0)
         let width = names.map(\.count).filter { $0 <= available }.max() ?? 0
-        return zip(names, figures).flatMap { name, figures -> [String] in
+        return zip(names, metrics).flatMap { name, metrics -> [String] in
             // A long name gets its own line.
-            if name.count > width { return [name, String(repeating: " ", count: width) + figures] }
+            if name.count > width { return [name, String(repeating: " ", count: width) + metrics] }
             let padding = String(repeating: " ", count: width - name.count)
-            return ["\(name)\(padding)\(figures)"]
+            return ["\(name)\(padding)\(metrics)"]
         }
     }
 }

@@ -20,11 +20,11 @@ package struct CompareReport: Sendable {
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
         guard !rows.isEmpty else { return nil }
-        let chosen = CompareVerdict.choice(among: rows, readPercent: plan.readPercent)
+        let chosen = CompareRanking.choice(among: rows, readPercent: plan.readPercent)
         self.plan = plan
         self.rows = rows
         self.machine = machine
-        self.warnings = warnings + [CompareVerdict.noiseWarning(rows)].compactMap(\.self)
+        self.warnings = warnings + [CompareRanking.noiseWarning(rows)].compactMap(\.self)
         choice = chosen?.row.candidate
         tieBreak = chosen?.tieBreak
         keys = data.count
@@ -41,11 +41,11 @@ package struct CompareReport: Sendable {
     /// For each backend that is not ranked: why, and how to test it.
     package var exclusionNotes: [String] { exclusions.map(\.text) }
 
-    private var ranked: [CompareRow] { CompareVerdict.ranked(rows) }
+    private var ranked: [CompareRow] { CompareRanking.ranked(rows) }
 
     /// The names of the best backends; more than one is a tie.
     func best(at metric: CompareMetric) -> [String] {
-        CompareVerdict.best(at: metric, among: rows).map(\.candidate.name)
+        CompareRanking.best(at: metric, among: rows).map(\.candidate.name)
     }
 
     var workload: String { "\(dataSummary); medians of \(plan.rounds) rounds." }

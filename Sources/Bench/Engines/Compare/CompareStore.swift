@@ -13,7 +13,7 @@ package enum CompareStep: Codable, Sendable {
 }
 
 /// The results of one step, by `CompareMetric`.
-package typealias CompareFigures = [CompareMetric: Double]
+package typealias CompareMetrics = [CompareMetric: Double]
 
 /// Runs the steps on one backend's store.
 package struct CompareStore {
@@ -26,7 +26,7 @@ package struct CompareStore {
 
     /// - Parameter path: an existing directory, which is empty before the first step.
     package init(_ factory: BackendFactory, path: String, plan: ComparePlan, data: CompareData) {
-        contender = BenchContender(engine: factory, baseline: nil)
+        contender = BenchContender(backend: factory, baseline: nil)
         open = factory.open
         self.path = path
         self.plan = plan
@@ -36,7 +36,7 @@ package struct CompareStore {
 
     /// - Parameter progress: receives the completed share, from 0 to 1, of a load or delete.
     /// - Throws: the backend's errors; `.damaged` if it returns wrong data; `.unsupported` if it cannot hold the data.
-    package func run(_ step: CompareStep, progress: (Double) -> Void = { _ in }) throws(StorageError) -> CompareFigures
+    package func run(_ step: CompareStep, progress: (Double) -> Void = { _ in }) throws(StorageError) -> CompareMetrics
     {
         switch step {
         case .probe:
@@ -92,10 +92,10 @@ package struct CompareStore {
         let restarted = try BenchStore(contender, at: path, workload: store.workload)
         try restarted.verify(after: name)
         try restarted.close()
-        return Double(try BenchFolder(existing: path).allocatedBytes())
+        return Double(try BenchDirectory(existing: path).allocatedBytes())
     }
 
-    private func round(_ number: Int) throws(StorageError) -> CompareFigures {
+    private func round(_ number: Int) throws(StorageError) -> CompareMetrics {
         var workload = workload(afterRounds: number)
         let overwrites = batches.overwrites(round: number, &workload)
         let memory = HostInfo.memoryInUse()
@@ -103,16 +103,16 @@ package struct CompareStore {
         let store = try BenchStore(contender, at: path, workload: workload)
         // Otherwise the first write would copy the workload's state, and the copy would count as the backend's memory.
         workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
-        var figures = try measure(store, overwrites, round: number, since: start)
-        if let memory, let now = HostInfo.memoryInUse() { figures[.memory] = Double(max(0, now - memory)) }
+        var metrics = try measure(store, overwrites, round: number, since: start)
+        if let memory, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memory)) }
         try store.verify(after: "round \(number + 1)")
         try store.close()
-        return figures
+        return metrics
     }
 
     private func measure(
         _ store: BenchStore, _ overwrites: [[Int]], round: Int, since start: UInt64
-    ) throws(StorageError) -> CompareFigures {
+    ) throws(StorageError) -> CompareMetrics {
         func loop(_ phase: Int, seconds: Double) -> ReadLoop {
             let seed = 2 * (3 * round + phase) + 2000
             return ReadLoop(keys: data.keys, values: data.values, seconds: seconds, operations: .max, seed: seed)

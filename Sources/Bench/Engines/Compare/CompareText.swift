@@ -7,8 +7,8 @@ enum CompareText {
     /// At most five characters below a billion: "1.23M", "45.6k", "789".
     static func count(_ value: Double) -> String {
         // The thresholds are the values that round up to the next unit.
-        if value >= 999_500 { return BenchFormat.figure(value / 1e6) + "M" }
-        return value >= 999.5 ? BenchFormat.figure(value / 1e3) + "k" : BenchFormat.figure(value)
+        if value >= 999_500 { return BenchFormat.metric(value / 1e6) + "M" }
+        return value >= 999.5 ? BenchFormat.metric(value / 1e3) + "k" : BenchFormat.metric(value)
     }
 
     /// Exact if the size is a whole number of its unit.

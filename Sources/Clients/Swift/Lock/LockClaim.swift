@@ -160,5 +160,5 @@ struct LockClaim: Sendable {
 
 extension StoreError {
     /// Whether a read or a conditional write may succeed if it is tried again.
-    package var isTemporary: Bool { isPassing || (kind == .outcomeUnknown && !isCancelled) }
+    package var isTemporary: Bool { isRetryable || (kind == .outcomeUnknown && !isCancelled) }
 }

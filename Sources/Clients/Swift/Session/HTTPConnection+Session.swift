@@ -36,7 +36,9 @@ extension HTTPConnection {
     ) throws(StoreError) -> [SessionStep.Result] {
         let documents = try reply.document(BatchResultsDocument.self).results
         let results = zip(operations, documents).compactMap { $0.result($1) }
-        guard results.count == operations.count, documents.count == operations.count else { throw reply.isForeign() }
+        guard results.count == operations.count, documents.count == operations.count else {
+            throw reply.foreignResponseError()
+        }
         // The node may be cut off from a leader that other nodes can reach.
         for case .failed(let error) in results { report(error, at: reply.address) }
         return results

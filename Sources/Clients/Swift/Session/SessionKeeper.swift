@@ -50,13 +50,13 @@ struct SessionKeeper: Sendable {
                 if case .failed(let error) = result { errors.append(error) } else { rest[step.key] = nil }
             }
             guard
-                let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isPassing })
+                let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isRetryable })
                     ?? errors.first
             else {
                 attempts.succeeded()
                 continue
             }
-            guard error.isPassing, await attempts.pause() || Task.isCancelled else { throw error }
+            guard error.isRetryable, await attempts.pause() || Task.isCancelled else { throw error }
         }
     }
 
@@ -76,7 +76,7 @@ struct SessionKeeper: Sendable {
             rest = ledger.read { rest.filter($0.needsDelete) }
             if rest.isEmpty { return nil }
             if !errors.isEmpty {
-                guard errors.contains(where: { $0.isPassing || $0.kind == .outcomeUnknown }), await attempts.pause()
+                guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }), await attempts.pause()
                 else { break }
             }
             await waitForIdle(rest, until: attempts.deadline)

@@ -22,7 +22,7 @@ struct ViewFeeder: Sendable {
             let (hasWorked, isPlanned) = state.read { ($0.isCurrent || $0.position != position, $0.phase == .listed) }
             state.update { $0.endStream() }
             if hasWorked { attempts.succeeded() }
-            if !isPlanned { _ = await attempts.pauseAnyway() }
+            if !isPlanned { _ = await attempts.pauseIgnoringDeadline() }
         }
     }
 
@@ -59,7 +59,7 @@ struct ViewFeeder: Sendable {
                 cursor = page.cursor ?? ""
             } catch {
                 state.update { $0.failed(error) }
-                _ = await attempts.pauseAnyway()
+                _ = await attempts.pauseIgnoringDeadline()
             }
         }
     }

@@ -104,7 +104,7 @@ struct ViewState: Sendable {
     mutating func failed(_ failure: StoreError) {
         guard !isEnded else { return }
         if failure.code == "bad_event_id", position != nil { return restart() }
-        if failure.isPassing { error = failure } else { end(failure) }
+        if failure.isRetryable { error = failure } else { end(failure) }
     }
 
     mutating func end(_ failure: StoreError?) {

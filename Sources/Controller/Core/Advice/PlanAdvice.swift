@@ -51,10 +51,10 @@ package struct PlanAdvice {
         var steps: [AdviceDocument] = []
         if plan.assumption != nil {
             var next: RecoveryRequest = request
-            next.restored = names(in: [.answered, .putBack])
+            next.restored = names(in: [.responded, .putBack])
             steps.append(
                 AdviceDocument(
-                    when: .areOutdated, names(in: [.answered]), "If that is not so, plan with this command instead",
+                    when: .areOutdated, names(in: [.responded]), "If that is not so, plan with this command instead",
                     [Self.recover(Self.choices(next))]))
         }
         let text: String =

@@ -13,7 +13,7 @@ struct StatusAdvice {
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmed: [String]
-    /// See `Intruders.divergedNames`.
+    /// See `ForeignProcesses.divergedNames`.
     let diverged: [String]
 
     func steps() -> [AdviceDocument] {

@@ -286,7 +286,7 @@ package final class EmbeddedCore {
             return document
         }
         stepDown()
-        let responders = document.nodes.filter { [.answered, .putBack].contains($0.state) }.map(\.name)
+        let responders = document.nodes.filter { [.responded, .putBack].contains($0.state) }.map(\.name)
         seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
         return document
     }

@@ -34,12 +34,12 @@ struct EventLog {
 
     mutating func append(
         _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String?,
-        code: String? = nil, figures: ClusterEvent.Figures = ClusterEvent.Figures(),
+        code: String? = nil, metrics: ClusterEvent.Metrics = ClusterEvent.Metrics(),
         audit: ClusterEvent.Audit? = nil, wall: Int
     ) -> ClusterEvent {
         var event = ClusterEvent(
             id: nextID, time: ControllerClock.text(ofWall: wall), kind: kind, severity: severity, message: message,
-            node: node, figures: figures)
+            node: node, metrics: metrics)
         (event.code, event.audit) = (code, audit)
         nextID += 1
         events.append(event)

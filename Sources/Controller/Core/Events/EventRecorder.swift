@@ -16,10 +16,10 @@ final class EventRecorder {
 
     func log(
         _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String? = nil,
-        code: ReasonCode? = nil, _ figures: ClusterEvent.Figures = ClusterEvent.Figures()
+        code: ReasonCode? = nil, _ metrics: ClusterEvent.Metrics = ClusterEvent.Metrics()
     ) {
         let event = eventLog.append(
-            kind, severity, message, node: node, code: code?.rawValue, figures: figures, wall: clock.wall())
+            kind, severity, message, node: node, code: code?.rawValue, metrics: metrics, wall: clock.wall())
         Self.write(event, to: logger)
     }
 

@@ -12,7 +12,7 @@ struct OutageMonitor {
                 events.log(
                     .alarmRaised, .error,
                     "Outage: \(effect)",
-                    code: .noQuorum, ClusterEvent.Figures(partitions: unavailable))
+                    code: .noQuorum, ClusterEvent.Metrics(partitions: unavailable))
             }
             outage = (outage?.since ?? now, max(unavailable, outage?.peak ?? 0))
         } else if let (since, peak) = outage {
@@ -21,7 +21,7 @@ struct OutageMonitor {
                 .alarmCleared, .info,
                 "The outage ended after \(Wording.duration(now - since)). It affected up to "
                     + Wording.partitions(peak), code: .noQuorum,
-                ClusterEvent.Figures(partitions: peak, durationMs: now - since))
+                ClusterEvent.Metrics(partitions: peak, durationMs: now - since))
         }
     }
 }

@@ -30,12 +30,12 @@ struct ClusterChanges {
                 "The replication policy cannot change during this upgrade, because nodes of the old release "
                     + "take quorum sizes from their own configuration. Finish the upgrade first: kv upgrade")
         }
-        guard policy.replicas <= status.takers else {
+        guard policy.replicas <= status.replicaCapacity else {
             throw ControllerError(
                 .conflict,
                 "Replication factor \(policy.replicas) needs that many "
                     + "\(monitor.view.isolatesZones ? "zones with " : "")nodes that are not draining, but the "
-                    + "cluster has \(status.takers). Add nodes first."
+                    + "cluster has \(status.replicaCapacity). Add nodes first."
             )
         }
     }

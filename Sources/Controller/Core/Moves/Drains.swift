@@ -17,7 +17,7 @@ struct Drains {
         let held = tracker.beginDrain(of: node)
         store.events.log(
             .nodeDraining, .info, "Draining \(name): its replicas are moving to other nodes", node: name,
-            ClusterEvent.Figures(partitions: held))
+            ClusterEvent.Metrics(partitions: held))
     }
 
     func undrain(_ name: String) throws(ControllerError) {
@@ -36,10 +36,10 @@ struct Drains {
         if node.isDrained { monitor.expectStop(of: node.id) }
         let held = monitor.view.holding(node.id)
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
-        let figures = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }
+        let metrics = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }
         store.events.log(
             .nodeUndrained, .info, "The drain of \(name) was cancelled. The node keeps \(Wording.partitions(held))",
-            node: name, figures ?? ClusterEvent.Figures(partitions: 0))
+            node: name, metrics ?? ClusterEvent.Metrics(partitions: 0))
     }
 
     /// - Parameter afterStop: whether the drained node stays a member until it stops. A later request can make a
@@ -58,7 +58,7 @@ struct Drains {
         let held = tracker.beginDrain(of: node)
         store.events.log(
             .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
-            ClusterEvent.Figures(partitions: held))
+            ClusterEvent.Metrics(partitions: held))
     }
 
     /// Handles a node's own request to leave. It stays a member while it runs, so that its clients keep being served.
@@ -125,12 +125,12 @@ struct Drains {
             map?.nodes.removeAll { $0.id == node.id }
         }
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
-        let figures =
-            work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Figures(partitions: 0)
+        let metrics =
+            work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Metrics(partitions: 0)
         if !node.isDrained {
-            let took = figures.durationMs.map { " after \(Wording.duration($0))" } ?? ""
+            let took = metrics.durationMs.map { " after \(Wording.duration($0))" } ?? ""
             store.events.log(
-                .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, figures)
+                .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, metrics)
         }
         guard removes else { return }
         monitor.forget(node.id)

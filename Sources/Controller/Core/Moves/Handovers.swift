@@ -7,7 +7,7 @@ struct Handovers {
         /// higher one.
         var boot: UInt64
         var until: Int
-        /// Whether the node's clients should switch to other nodes. See `farewell`.
+        /// Whether the node's clients should switch to other nodes. See `shutdownRejection`.
         var sendsClientsAway = false
     }
 
@@ -32,7 +32,7 @@ struct Handovers {
     /// The reason for rejecting a node that is about to be stopped. Binaries of cluster level 5 close their clients'
     /// connections even while a request is in progress. A rejected node responds with 503 first, so that its clients
     /// switch to other nodes.
-    func farewell(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+    func shutdownRejection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         guard heartbeat.level == nil, heartbeat.leading.isEmpty, nodes(view).contains(heartbeat.node),
             yielding[heartbeat.node]?.sendsClientsAway == true
         else { return nil }

@@ -40,7 +40,7 @@ struct LossMonitor {
                 "At least half of the nodes failed together (\(nodes.map(view.name).joined(separator: ", "))). "
                     + "Re-replication is paused until they return or you acknowledge the alarm (kv alarm)",
                 code: .massFailure,
-                ClusterEvent.Figures(
+                ClusterEvent.Metrics(
                     partitions: map.partitions.count { $0.everyone.contains(where: nodes.contains) }))
         case .cleared:
             let lasted = max(0, now - alarmedAt)
@@ -48,7 +48,7 @@ struct LossMonitor {
                 .alarmCleared, .info,
                 "Enough nodes have returned after \(Wording.duration(lasted)). Re-replication is no longer "
                     + "paused",
-                code: .massFailure, ClusterEvent.Figures(durationMs: lasted))
+                code: .massFailure, ClusterEvent.Metrics(durationMs: lasted))
         case nil:
             break
         }
@@ -73,7 +73,7 @@ struct LossMonitor {
             .alarmCleared, .warning,
             "An operator acknowledged the alarm. Re-replication resumes for the partitions that still have "
                 + "a quorum",
-            code: .massFailure, ClusterEvent.Figures(durationMs: lasted))
+            code: .massFailure, ClusterEvent.Metrics(durationMs: lasted))
         return names
     }
 

@@ -29,9 +29,9 @@ struct Work: Hashable, Sendable, Codable {
     /// When the next progress report is due.
     var tellAt: Int
     /// The interval between reports. It doubles each time, so that long tasks don't fill the event log.
-    var tellAfter = Work.firstTelling
+    var tellAfter = Work.firstReportDelay
 
-    static let firstTelling = 10_000
+    static let firstReportDelay = 10_000
 
     init(_ kind: Kind, node: NodeID = NodeID(0), name: String = "", partitions: Int, now: Int, wall: Int) {
         self.kind = kind
@@ -40,7 +40,7 @@ struct Work: Hashable, Sendable, Codable {
         self.partitions = partitions
         startedAt = now
         begunAt = wall
-        tellAt = now + Work.firstTelling
+        tellAt = now + Work.firstReportDelay
     }
 
     /// Converts the times of an earlier process to this one's clock.

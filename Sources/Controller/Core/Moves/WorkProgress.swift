@@ -16,7 +16,7 @@ struct WorkProgress {
     }
 
     /// The task as `GET /partitions` and `/stream` show it.
-    func answer(_ work: Work, _ map: ClusterMap, now: Int) -> PartitionsDocument.Work {
+    func document(_ work: Work, _ map: ClusterMap, now: Int) -> PartitionsDocument.Work {
         let left = partitionsLeft(work, map)
         let total = max(left, work.kind == .rebalance ? work.partitions + waiting : work.partitions)
         var (keys, bytes) = (work.keys, work.bytes)

@@ -24,7 +24,7 @@ final class WorkTracker {
     }
 
     /// Records published steps; `before` are the previous memberships.
-    func followWork(_ steps: [MovePlanner.Step], before: [Membership], waiting: Int, now: Int) {
+    func recordSteps(_ steps: [MovePlanner.Step], before: [Membership], waiting: Int, now: Int) {
         let leaders = steps.contains { $0.kind == .finish } ? monitor.view.leaders() : []
         for step in steps {
             let old = before[step.partition]
@@ -52,7 +52,7 @@ final class WorkTracker {
         store.events.log(
             .rereplicationStarted, .warning,
             "Re-replicating \(Wording.partitions(count)) of \(name) to other nodes",
-            node: name, ClusterEvent.Figures(partitions: count))
+            node: name, ClusterEvent.Metrics(partitions: count))
     }
 
     private func countRebalanced(waiting: Int, now: Int) {
@@ -61,7 +61,7 @@ final class WorkTracker {
             let count = max(1, waiting)
             store.events.log(
                 .rebalanceStarted, .info, "Rebalancing replicas and leaders across the nodes",
-                ClusterEvent.Figures(partitions: count))
+                ClusterEvent.Metrics(partitions: count))
         }
         if let index = work(.rebalance) { store.commitLater { $0.work[index].partitions += 1 } }
     }
@@ -104,14 +104,14 @@ final class WorkTracker {
     }
 
     /// Periodically logs the progress of long tasks.
-    func tellProgress(_ map: ClusterMap, waiting: Int, now: Int) {
+    func logProgress(_ map: ClusterMap, waiting: Int, now: Int) {
         for index in store.state.work.indices where now >= store.state.work[index].tellAt {
             let work = store.state.work[index]
             store.commitLater { state in
                 state.work[index].tellAfter = min(work.tellAfter * 2, 24 * 3_600_000)
                 state.work[index].tellAt = now + state.work[index].tellAfter
             }
-            let progress = WorkProgress(speed: speed, waiting: waiting).answer(work, map, now: now)
+            let progress = WorkProgress(speed: speed, waiting: waiting).document(work, map, now: now)
             let done = progress.partitions - progress.partitionsLeft
             let what =
                 switch work.kind {
@@ -125,16 +125,16 @@ final class WorkTracker {
                 "\(what): \(done) of \(Wording.partitions(progress.partitions)) done after "
                     + "\(Wording.duration(progress.runningMs))\(rest)",
                 node: progress.node,
-                ClusterEvent.Figures(
+                ClusterEvent.Metrics(
                     partitions: done, durationMs: progress.runningMs, keys: progress.keys,
                     bytes: progress.bytes))
         }
     }
 
     /// Ends a task and returns its statistics for the event.
-    func end(_ work: Work, partitions: Int, now: Int) -> ClusterEvent.Figures {
+    func end(_ work: Work, partitions: Int, now: Int) -> ClusterEvent.Metrics {
         store.commitLater { state in state.work.removeAll { $0.kind == work.kind && $0.node == work.node } }
-        return ClusterEvent.Figures(
+        return ClusterEvent.Metrics(
             partitions: partitions, durationMs: max(0, now - work.startedAt), keys: work.keys,
             bytes: work.bytes)
     }
@@ -142,14 +142,14 @@ final class WorkTracker {
     func endRepairs(_ map: ClusterMap, now: Int) {
         for repair in store.state.work where repair.kind == .repair {
             let held = map.partitions.count { $0.contains(repair.node) }
-            let isUnderWay = map.partitions.contains(where: repair.includes)
+            let isInProgress = map.partitions.contains(where: repair.includes)
             let took = Wording.duration(now - repair.startedAt)
             if held == 0 {
                 store.events.log(
                     .rereplicationFinished, .info,
                     "Re-replicated \(Wording.partitions(repair.partitions)) of \(repair.name) in \(took)",
                     node: repair.name, end(repair, partitions: repair.partitions, now: now))
-            } else if monitor.detector.isLive(repair.node), monitor.reports[repair.node] != nil, !isUnderWay {
+            } else if monitor.detector.isLive(repair.node), monitor.reports[repair.node] != nil, !isInProgress {
                 store.events.log(
                     .rereplicationFinished, .info,
                     "Re-replication of \(repair.name) was cancelled because it is no longer needed. The node keeps "

@@ -27,7 +27,7 @@ struct Admission {
 
     /// The identities that were offered but not yet accepted, by name.
     private var offers: [String: Offer] = [:]
-    private var rivals = Rivals()
+    private var duplicates = DuplicateDetector()
     /// Nodes that were rejected because their data directory is older than their last known state, and partitions
     /// depend on that data.
     private var outdated: Set<String> = []
@@ -55,7 +55,7 @@ struct Admission {
     /// Records that the process is the member with its name.
     /// - Returns: whether the end of a rejection should be logged.
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
-        if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { rivals.forget(heartbeat.name) }
+        if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { duplicates.forget(heartbeat.name) }
         outdated.remove(heartbeat.name)
         superseded.remove(heartbeat.name)
         doubts[heartbeat.name] = nil
@@ -69,7 +69,7 @@ struct Admission {
 
     mutating func forget(_ name: String) {
         rejections.forget(name)
-        rivals.forget(name)
+        duplicates.forget(name)
         offers[name] = nil
     }
 
@@ -135,8 +135,8 @@ struct Admission {
                 "This data directory of \(name) has been replaced by a newer one. \(Advice.pointer)")
         }
         if known.isRemoved { return .new("it is new") }
-        let defect: String? = whyNot(known, heartbeat, view)
-        switch rivals.examine(heartbeat, of: known, isOutdated: defect != nil, view) {
+        let defect: String? = identityMismatch(known, heartbeat, view)
+        switch duplicates.examine(heartbeat, of: known, isOutdated: defect != nil, view) {
         case .copy: return .copy
         case .duplicate:
             return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
@@ -144,7 +144,7 @@ struct Admission {
         case nil: break
         }
         guard let reason = defect else {
-            if heartbeat.boot > known.boot { rivals.forget(name) }
+            if heartbeat.boot > known.boot { duplicates.forget(name) }
             return .known
         }
         let since = doubt(heartbeat, now: now)
@@ -161,7 +161,7 @@ struct Admission {
     }
 
     /// Why a process that claims the name can't be the member; `nil` when it can.
-    private func whyNot(_ known: NodeRecord, _ heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+    private func identityMismatch(_ known: NodeRecord, _ heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         if heartbeat.incarnation != known.incarnation { return "its data directory was wiped or replaced" }
         if heartbeat.node != known.id || heartbeat.cluster != view.state.cluster {
             return "its data directory predates its node ID \(known.id)"
@@ -182,7 +182,8 @@ struct Admission {
         guard let known = view.state.node(named: heartbeat.name), known.incarnation == heartbeat.incarnation,
             heartbeat.cluster == view.state.cluster, view.reports[known.id] != nil
         else { return false }
-        return Rivals.isRival(heartbeat, of: known, isOutdated: whyNot(known, heartbeat, view) != nil, view)
+        return DuplicateDetector.isRival(
+            heartbeat, of: known, isOutdated: identityMismatch(known, heartbeat, view) != nil, view)
     }
 
     /// - Throws: `.notReady` if the process needs no verdict while it waits, or if its release cannot handle one.

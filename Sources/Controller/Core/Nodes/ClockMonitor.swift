@@ -8,7 +8,7 @@ struct ClockMonitor {
     private static let toleratedMilliseconds = 2_000
 
     private var clocks = ClockOffsets()
-    private var hasToldOfClocks = false
+    private var isSkewAlarmRaised = false
 
     /// Records how far a node's clock is ahead of this process's. O(1).
     mutating func noteClock(_ heartbeat: Heartbeat, clock: ControllerClock) {
@@ -28,13 +28,13 @@ struct ClockMonitor {
 
     /// Logs an event when the first clock is skewed, and another when all clocks are synchronized again. Hysteresis
     /// prevents an event each time a clock crosses the limit.
-    mutating func tellOfClocks(_ view: ClusterView, events: EventRecorder) {
+    mutating func logSkewChanges(_ view: ClusterView, events: EventRecorder) {
         let isWrong = !clockDeviations(
-            hasToldOfClocks ? Self.toleratedMilliseconds / 2 : Self.toleratedMilliseconds, view
+            isSkewAlarmRaised ? Self.toleratedMilliseconds / 2 : Self.toleratedMilliseconds, view
         )
         .isEmpty
-        guard isWrong != hasToldOfClocks else { return }
-        hasToldOfClocks = isWrong
+        guard isWrong != isSkewAlarmRaised else { return }
+        isSkewAlarmRaised = isWrong
         if isWrong {
             events.log(.alarmRaised, .warning, clockReasons(view).joined(separator: ". "), code: .clockSkew)
         } else {

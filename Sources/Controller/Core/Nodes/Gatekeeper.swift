@@ -7,7 +7,7 @@ final class Gatekeeper {
     private(set) var admission = Admission()
     private(set) var recovery = Recovery()
     private(set) var bootstrap = Bootstrap()
-    private(set) var intruders = Intruders()
+    private(set) var foreignProcesses = ForeignProcesses()
     private let store: StateStore
     private let monitor: NodeMonitor
     private let registry: NodeRegistry
@@ -37,24 +37,24 @@ final class Gatekeeper {
             recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
-        if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
+        if let need = recoveryNeed { return try replyPendingRecovery(heartbeat, need, now: now) }
         if let map = store.clusterMap, map.hasDiverged(from: heartbeat) {
             return try reject(diverged: heartbeat, map, now: now)
         }
         let isInvited: Bool = monitor.invitations.admits(heartbeat)
         if let reason = admission.objection(to: heartbeat, monitor.view, isInvited: isInvited) {
-            return refuse(heartbeat, reason)
+            return reject(heartbeat, reason)
         }
-        if let reason = monitor.invitations.objection(to: heartbeat) { return refuse(heartbeat, reason) }
+        if let reason = monitor.invitations.objection(to: heartbeat) { return reject(heartbeat, reason) }
         bootstrap.noteContact(now: now)
         switch try admission.judge(heartbeat, monitor.view, isInvited: isInvited, now: now) {
         case .known: try welcome(heartbeat, now: now)
         case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
         case .new(let reason): return try offer(heartbeat, reason)
-        case .refused(let reason): return refuse(heartbeat, reason)
+        case .refused(let reason): return reject(heartbeat, reason)
         case .copy: return rejectCopy(heartbeat, as: standing)
         case .postponed(let isOutdated, let suspendsLinks):
-            var reply: HeartbeatReply = isOutdated ? refuseForNow(heartbeat) : MapRelay.hold(heartbeat)
+            var reply: HeartbeatReply = isOutdated ? rejectTemporarily(heartbeat) : MapRelay.hold(heartbeat)
             if suspendsLinks { reply.suspendsLinks = true }
             return reply
         case .unclear:
@@ -79,11 +79,11 @@ final class Gatekeeper {
     func forget(_ name: String) { admission.forget(name) }
 
     func tick(now: Int) {
-        intruders.expire(before: now - monitor.view.settings.failAfterMilliseconds, events: store.events)
+        foreignProcesses.expire(before: now - monitor.view.settings.failAfterMilliseconds, events: store.events)
     }
 
     private func rejectCopy(_ heartbeat: Heartbeat, as standing: Standing) -> HeartbeatReply {
-        if standing.permits(.participate) { intruders.note(copy: heartbeat, monitor.view, events: store.events) }
+        if standing.permits(.participate) { foreignProcesses.note(copy: heartbeat, monitor.view, events: store.events) }
         var reply = HeartbeatReply(
             verdict: .refused,
             reason: "Two processes are running as \(heartbeat.name), and this one uses a copy of the other's data "
@@ -98,7 +98,7 @@ final class Gatekeeper {
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
-        intruders.note(diverged: heartbeat, now: now)
+        foreignProcesses.note(diverged: heartbeat, now: now)
         let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.pointer)"
         guard !map.isDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
         var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
@@ -106,7 +106,7 @@ final class Gatekeeper {
         return reply
     }
 
-    private func refuseForNow(_ heartbeat: Heartbeat) -> HeartbeatReply {
+    private func rejectTemporarily(_ heartbeat: Heartbeat) -> HeartbeatReply {
         HeartbeatReply(
             verdict: .refused,
             reason: "The node cannot rejoin yet: its data directory was rolled back, and another process may still be "
@@ -120,7 +120,7 @@ final class Gatekeeper {
     }
 
     /// Rejects a node, and raises an alarm once per reason.
-    private func refuse(_ heartbeat: Heartbeat, _ reason: String) -> HeartbeatReply {
+    private func reject(_ heartbeat: Heartbeat, _ reason: String) -> HeartbeatReply {
         let isOurs =
             monitor.view.settings.nodes.contains(heartbeat.name) || store.state.node(named: heartbeat.name) != nil
         if isOurs, admission.reject(heartbeat, reason, now: monitor.view.now) {
@@ -128,7 +128,7 @@ final class Gatekeeper {
                 .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
                 code: .nodeRejected)
         } else if !isOurs, monitor.view.isForeign(heartbeat) {
-            intruders.note(stranger: heartbeat, now: monitor.view.now, logger: store.events.logger)
+            foreignProcesses.note(stranger: heartbeat, now: monitor.view.now, logger: store.events.logger)
         } else if !isOurs {
             store.events.logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
         }
@@ -148,14 +148,15 @@ final class Gatekeeper {
     }
 
     /// The reply while the controller's stored state must not be used for decisions. The node continues unchanged.
-    private func bide(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError) -> HeartbeatReply
+    private func replyPendingRecovery(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError)
+        -> HeartbeatReply
     {
         guard heartbeat.cluster != 0, heartbeat.cluster == store.state.cluster || monitor.view.isForeign(heartbeat)
         else {
             throw need.error
         }
         // A node that was rejected because of its data directory still has that directory.
-        if let reason = admission.rejections[heartbeat.name] { return refuse(heartbeat, reason) }
+        if let reason = admission.rejections[heartbeat.name] { return reject(heartbeat, reason) }
         if heartbeat.cluster == store.state.cluster, let known = store.state.node(named: heartbeat.name),
             !known.isRemoved,
             known.id == heartbeat.node,
@@ -177,7 +178,7 @@ final class Gatekeeper {
             return Inquiry.question(to: heartbeat, cluster: store.state.cluster, fence: 0)
         }
         guard holdings.fence >= renewal.fence else {
-            return refuse(
+            return reject(
                 heartbeat,
                 "A copy of this data directory was restored elsewhere and now runs as \(heartbeat.name). Stop "
                     + "this process. Keep its directory until you are sure that its data is not needed.")

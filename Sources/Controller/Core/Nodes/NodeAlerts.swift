@@ -16,7 +16,7 @@ struct NodeAlerts {
             .alarmRaised, .error,
             "\(heartbeat.name) quarantined \(count) corrupt \(count == 1 ? "replica" : "replicas") "
                 + "(\(total) since it started): check its disk", node: heartbeat.name, code: .init(.replicaQuarantined),
-            ClusterEvent.Figures(partitions: Int(clamping: count)))
+            ClusterEvent.Metrics(partitions: Int(clamping: count)))
     }
 
     /// Raises an alarm for a degraded node. It raises another only after the node has been healthy for a while, because
@@ -30,7 +30,7 @@ struct NodeAlerts {
                     "\(name) is degraded: \(view.healthReasons(of: node).joined(separator: "; ")). It keeps its "
                         + "replicas but receives no new ones", node: name,
                     code: view.conditions(of: node).first.map { ReasonCode($0.code) },
-                    ClusterEvent.Figures(partitions: view.holding(node)))
+                    ClusterEvent.Metrics(partitions: view.holding(node)))
             }
         } else if let last = degraded[node],
             !heartbeat.health.ok || view.now - last >= view.settings.failAfterMilliseconds

@@ -21,7 +21,7 @@ final class NodeMonitor {
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
     private var missingLinks: [PeerLink: Int] = [:]
-    var vantage: Vantage?
+    var standbyContext: StandbyContext?
     private var alerts = NodeAlerts()
 
     private let settings: ControllerSettings
@@ -45,7 +45,7 @@ final class NodeMonitor {
         ClusterView(
             settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
             clusterMap: store.clusterMap, detector: detector, reports: reports, blockages: blockages,
-            missingLinks: missingLinks, vantage: vantage)
+            missingLinks: missingLinks, standbyContext: standbyContext)
     }
 
     var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }
@@ -114,7 +114,7 @@ final class NodeMonitor {
             }
         }
         missingLinks = missing
-        clocks.tellOfClocks(view, events: store.events)
+        clocks.logSkewChanges(view, events: store.events)
     }
 
     func expectStop(of node: NodeID) { detector.expectStop(of: node, now: view.now) }
@@ -142,14 +142,14 @@ final class NodeMonitor {
                     ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
                     : "\(name) has sent no heartbeat for \(Wording.duration(silentFor))")
                     + "; it holds \(Wording.partitions(view.holding(node)))",
-                node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: silentFor))
+                node: name, ClusterEvent.Metrics(partitions: view.holding(node), durationMs: silentFor))
         case .returned(let node, let downFor):
             let name = view.name(of: node)
             store.events.log(
                 .nodeReturned, .info,
                 "\(name) is back after \(Wording.duration(downFor)) and holds "
                     + "\(Wording.partitions(view.holding(node)))",
-                node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: downFor))
+                node: name, ClusterEvent.Metrics(partitions: view.holding(node), durationMs: downFor))
         case .replaceDue(let node):
             store.events.logger.debug("re-replication due", metadata: ["kv.node": "\(view.name(of: node))"])
         }

@@ -59,7 +59,7 @@ struct NodeRegistry {
                 .nodeReplaced, .warning,
                 "\(record.name) rejoined with a different data directory\(exchange). It starts empty with node "
                     + "ID \(id); the replicas of node ID \(old.id) are lost", node: record.name,
-                ClusterEvent.Figures(partitions: monitor.view.holding(old.id)))
+                ClusterEvent.Metrics(partitions: monitor.view.holding(old.id)))
         } else {
             store.events.log(
                 .nodeJoined, .info, "\(record.name) at \(record.address) joined with node ID \(id)", node: record.name)

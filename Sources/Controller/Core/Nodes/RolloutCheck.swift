@@ -30,7 +30,7 @@ struct RolloutCheck {
     private init(_ view: ClusterView, node: NodeID, next name: String?) {
         self.view = view
         self.node = node
-        replicas = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
+        replicas = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
         let working: Set<NodeID> = Set(
             view.state.members.map(\.id).filter { id in
                 guard let report = view.reports[id], report.isStopping != true else { return false }

@@ -2,7 +2,7 @@ import KVProtocols
 
 /// One round of a recovery, in which all nodes of a cluster report their state.
 struct Inquiry {
-    struct Answer: Sendable {
+    struct Response: Sendable {
         var heartbeat: Heartbeat
         var holdings: Holdings
         var standing: Standing
@@ -11,14 +11,14 @@ struct Inquiry {
     }
 
     /// The delay until the next heartbeat of a node that has received the round's request.
-    private static let askingMilliseconds = 50
+    private static let nextHeartbeatMilliseconds = 50
 
     let request: RecoveryRequest
     let cluster: UInt64
     /// 0 in the first round, which changes nothing.
     let fence: UInt64
     let begunAt: Int
-    private(set) var answers: [String: Answer] = [:]
+    private(set) var responses: [String: Response] = [:]
 
     /// Records the node's response if the heartbeat carries one. Returns the request for a node that has not responded
     /// yet, and otherwise `nil`.
@@ -30,34 +30,34 @@ struct Inquiry {
                 known.id == heartbeat.node && known.incarnation == heartbeat.incarnation
                     && (heartbeat.boot < known.boot || heartbeat.durable < known.durable)
             }
-            answers[heartbeat.name] = Answer(
+            responses[heartbeat.name] = Response(
                 heartbeat: heartbeat, holdings: holdings, standing: standing,
                 isOlderThanKnown: isOlder == true || heartbeat.isRolledBack)
             return nil
         }
-        guard answers[heartbeat.name] == nil else { return nil }
+        guard responses[heartbeat.name] == nil else { return nil }
         return Self.question(to: heartbeat, cluster: cluster, fence: fence)
     }
 
     /// Nodes that understand the request ignore the rest of the reply.
     static func question(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
         var reply = HeartbeatReply(
-            verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.askingMilliseconds)
+            verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.nextHeartbeatMilliseconds)
         reply.fence = fence
         return reply
     }
 
     /// Whether all nodes that are up have responded, or the round has timed out.
-    func isOver(citizens: [String], _ view: ClusterView) -> Bool {
+    func isOver(senderNames: [String], _ view: ClusterView) -> Bool {
         let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
         if view.now - begunAt >= timeout { return true }
         // Nodes that joined appear only in maps.
-        let newest = (answers.values.map(\.holdings.map) + [view.clusterMap]).compactMap { $0 }.max {
+        let newest = (responses.values.map(\.holdings.map) + [view.clusterMap]).compactMap { $0 }.max {
             $0.epoch < $1.epoch
         }
-        let expected = view.settings.nodes + citizens + (newest?.nodes.map(\.name) ?? [])
-        if !view.settings.nodes.isEmpty, expected.allSatisfy({ answers[$0] != nil }) { return true }
+        let expected = view.settings.nodes + senderNames + (newest?.nodes.map(\.name) ?? [])
+        if !view.settings.nodes.isEmpty, expected.allSatisfy({ responses[$0] != nil }) { return true }
         // Right after a start the first heartbeats of live nodes may still be missing.
-        return view.now - view.startedAt >= timeout && citizens.allSatisfy { answers[$0] != nil }
+        return view.now - view.startedAt >= timeout && senderNames.allSatisfy { responses[$0] != nil }
     }
 }

@@ -30,7 +30,7 @@ struct Recovery {
 
     /// Why the stored state must not be used for decisions; `nil` when it can.
     func need(_ view: ClusterView) -> RecoveryNeed? {
-        if let inquiry, inquiry.fence > 0 { return .underWay }
+        if let inquiry, inquiry.fence > 0 { return .inProgress }
         if view.settings.mode == .standIn { return .noController }
         if let conflict { return conflict }
         // A controller with members of its own knows that the other senders are foreign, and rejects them.
@@ -72,7 +72,7 @@ struct Recovery {
         if let fence = heartbeat.holdings?.fence, fence > ours, inquiry == nil {
             conflict = .unfinished(nodes: [heartbeat.name])
         } else if heartbeat.mapEpoch > ours {
-            conflict = .oldFolder(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: ours)
+            conflict = .oldDirectory(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: ours)
         } else if let map = view.clusterMap, let theirs = heartbeat.mapChecksum {
             if published.last?.epoch != map.epoch {
                 published.append((map.epoch, map.checksum))
@@ -89,7 +89,7 @@ struct Recovery {
     /// running too, which is not worth reporting yet.
     private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
-        guard need != .underWay, need != .noController else { return }
+        guard need != .inProgress, need != .noController else { return }
         if let need, announced == nil {
             guard conflict != nil || now - (strangersSince ?? now) >= view.settings.heartbeatMilliseconds
             else { return }
@@ -102,7 +102,7 @@ struct Recovery {
     }
 
     /// The serving nodes that are not members according to this controller, as targets for forwarded requests.
-    func servingStrangers(_ view: ClusterView) -> [NodeEndpoint] {
+    func servingForeignNodes(_ view: ClusterView) -> [NodeEndpoint] {
         guard need(view) != nil else { return [] }
         let now = view.now
         return strangers.sorted().compactMap { name in
@@ -155,23 +155,24 @@ struct Recovery {
         throws(ControllerError) -> Progress
     {
         guard let round = inquiry else { throw ControllerError(.conflict, "No recovery is in progress.") }
-        guard round.isOver(citizens: citizens(of: round.cluster, view), view) else { return .waiting }
+        guard round.isOver(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
             // A node that claims data must not drop out of the plan by going silent during the round.
             round, senders: senders(of: round.cluster, view, upAt: round.begunAt),
             own: view.state.cluster == round.cluster ? view.clusterMap : nil)
-        try checkWhoAnswered(round, vetting, view)
+        try validateResponders(round, vetting, view)
         var draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
-        let empty: [String] = citizens(of: 0, view)
-        for (index, node) in draft.answer.nodes.enumerated() where node.state == .silent && empty.contains(node.name) {
-            draft.answer.nodes[index].empty = true
+        let empty: [String] = senderNames(of: 0, view)
+        for (index, node) in draft.response.nodes.enumerated() where node.state == .silent && empty.contains(node.name)
+        {
+            draft.response.nodes[index].empty = true
         }
-        let advice = PlanAdvice(draft.answer, round.request)
+        let advice = PlanAdvice(draft.response, round.request)
         if round.request.isRehearsal {
             inquiry = nil
-            draft.answer.advice = advice.steps()
-            return .rehearsed(draft.answer)
+            draft.response.advice = advice.steps()
+            return .rehearsed(draft.response)
         }
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
@@ -182,8 +183,8 @@ struct Recovery {
             return .waiting
         }
         guard draft.highest <= round.fence else { throw ControllerError(.conflict, "Another recovery is in progress.") }
-        draft.answer.advice = advice.finalSteps(
-            Advice(view: view, map: draft.map, running: vetting.believed.values.map(\.heartbeat.node)))
+        draft.response.advice = advice.finalSteps(
+            Advice(view: view, map: draft.map, running: vetting.trusted.values.map(\.heartbeat.node)))
         return .ready(draft)
     }
 
@@ -193,7 +194,7 @@ struct Recovery {
     /// Fenced nodes accept no older map, so aborting the second round makes another recovery necessary.
     mutating func abort(_ view: ClusterView) {
         if let inquiry, inquiry.fence > 0, conflict == nil {
-            conflict = .unfinished(nodes: citizens(of: inquiry.cluster, view))
+            conflict = .unfinished(nodes: senderNames(of: inquiry.cluster, view))
         }
         inquiry = nil
     }
@@ -209,7 +210,7 @@ struct Recovery {
         }.sorted { $0.heartbeat.name < $1.heartbeat.name }
     }
 
-    private func citizens(of cluster: UInt64, _ view: ClusterView) -> [String] {
+    private func senderNames(of cluster: UInt64, _ view: ClusterView) -> [String] {
         senders(of: cluster, view).map(\.heartbeat.name)
     }
 
@@ -230,8 +231,8 @@ struct Recovery {
         return most.key
     }
 
-    private func checkWhoAnswered(_ round: Inquiry, _ vetting: Vetting, _ view: ClusterView) throws(ControllerError) {
-        let (answers, request) = (vetting.believed, round.request)
+    private func validateResponders(_ round: Inquiry, _ vetting: Vetting, _ view: ClusterView) throws(ControllerError) {
+        let (responses, request) = (vetting.trusted, round.request)
         let old: [String] = senders(of: round.cluster, view).filter {
             $0.standing.permits(.testify) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
         }.map(\.heartbeat.name)
@@ -241,16 +242,16 @@ struct Recovery {
                 "Cannot recover while nodes run an older release: \(old.joined(separator: ", ")). Restart them "
                     + "with this release, one at a time, then retry.")
         }
-        for name in request.restored + request.included where round.answers[name] == nil {
+        for name in request.restored + request.included where round.responses[name] == nil {
             throw ControllerError(
                 .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
         for name in request.excluded where heard[name] == nil && vetting.map?.node(named: name) == nil {
             throw ControllerError(.unknownNode, "No node named \(name) is known. Check the name after --exclude.")
         }
-        guard !answers.isEmpty else {
+        guard !responses.isEmpty else {
             try vetting.requireDecisions(request)
-            guard round.answers.isEmpty else {
+            guard round.responses.isEmpty else {
                 throw ControllerError(
                     .conflict, "Cannot recover: every node that responded is excluded. Start a member with its data.")
             }
@@ -260,7 +261,7 @@ struct Recovery {
                     + "running, stop it and retry after 5 seconds."
             )
         }
-        let ordered = answers.values.sorted {
+        let ordered = responses.values.sorted {
             ($0.heartbeat.node, $0.heartbeat.name) < ($1.heartbeat.node, $1.heartbeat.name)
         }
         for (one, next) in zip(ordered, ordered.dropFirst()) where one.heartbeat.node == next.heartbeat.node {
@@ -273,7 +274,7 @@ struct Recovery {
 
     func checkInvariants() -> [String] {
         var violations = strangers.filter { heard[$0] == nil }.sorted().map { "foreign node \($0) has no heartbeat" }
-        if let inquiry, inquiry.answers.values.contains(where: { $0.holdings.fence < inquiry.fence }) {
+        if let inquiry, inquiry.responses.values.contains(where: { $0.holdings.fence < inquiry.fence }) {
             violations.append("a recovery counts the response of a node that is not fenced")
         }
         return violations

@@ -3,7 +3,7 @@ import KVProtocols
 
 /// The map and state that would result from the nodes' responses.
 struct RecoveryDraft {
-    var answer: RecoveryDocument
+    var response: RecoveryDocument
     var map: ClusterMap
     var records: [NodeRecord]
     /// Nodes that responded, but are not members.
@@ -15,7 +15,7 @@ struct RecoveryDraft {
 
     /// The size of the gap in node IDs, so that the IDs of members that return later cannot collide with IDs assigned
     /// after the recovery.
-    private static let numbersLeftOut: UInt32 = 100_000
+    private static let nodeIDGap: UInt32 = 100_000
 
     func check(_ request: RecoveryRequest) throws(ControllerError) {
         // Only a node that the operator has included can report such large numbers.
@@ -25,30 +25,30 @@ struct RecoveryDraft {
                 "Cannot recover: a node reports an epoch, a ballot or a node ID near its limit. Name that node with "
                     + "--exclude.")
         }
-        guard answer.needed || !answer.incomplete.isEmpty else {
+        guard response.needed || !response.incomplete.isEmpty else {
             throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
         }
-        guard request.plan ?? answer.plan == answer.plan else {
+        guard request.plan ?? response.plan == response.plan else {
             throw ControllerError(
                 .conflict,
                 "The current plan has another ID, so its losses or the nodes to stop may differ. Run kv recover.")
         }
-        guard request.acceptsLoss || answer.incomplete.isEmpty else {
-            let advice = PlanAdvice(answer, request)
-            let off: String = answer.mustBeOff.isEmpty ? "" : "stop \(answer.processesToStop), and "
+        guard request.acceptsLoss || response.incomplete.isEmpty else {
+            let advice = PlanAdvice(response, request)
+            let off: String = response.mustBeOff.isEmpty ? "" : "stop \(response.processesToStop), and "
             throw ControllerError(
                 .conflict,
                 "Cannot recover without loss: \(advice.losses.joined(separator: "; ")). Transactions may be incomplete "
                     + "there. Bring back the missing nodes, or \(off)repeat the command with "
                     + advice.confirmation.joined(separator: " "))
         }
-        guard request.acceptsLoss || answer.mustBeOff.allSatisfy(request.stopped.contains) else {
-            let risk: String = answer.withoutQuorum == nil ? "run a controller" : "serve stale reads"
+        guard request.acceptsLoss || response.mustBeOff.allSatisfy(request.stopped.contains) else {
+            let risk: String = response.withoutQuorum == nil ? "run a controller" : "serve stale reads"
             throw ControllerError(
                 .conflict,
-                "No acknowledged write is missing, but \(answer.processesToStop) could still \(risk) if only cut off. "
+                "No acknowledged write is missing, but \(response.processesToStop) could still \(risk) if only cut off. "
                     + "Stop or power off each one, then repeat the command with --stopped "
-                    + answer.mustBeOff.joined(separator: " "))
+                    + response.mustBeOff.joined(separator: " "))
         }
     }
 
@@ -72,11 +72,11 @@ struct RecoveryDraft {
         let wall: Int = store.clock.wall()
         let earlier: LostPartitions? = store.state.cluster == map.cluster ? store.state.lost : nil
         next.lost =
-            answer.lost.map {
+            response.lost.map {
                 LostPartitions(numbers: Set($0 + RestoreReport.unrestored(earlier, wall: wall)).sorted(), wall: wall)
             } ?? earlier
         (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
-        next.nextNode = highestNode + Self.numbersLeftOut + UInt32.random(in: 0...1_000_000, using: &random)
+        next.nextNode = highestNode + Self.nodeIDGap + UInt32.random(in: 0...1_000_000, using: &random)
         for heartbeat in departed where next.node(named: heartbeat.name) == nil {
             // The ID that it claims could be a member's.
             var record = NodeRecord(heartbeat, id: NodeID(next.nextNode))
@@ -85,18 +85,18 @@ struct RecoveryDraft {
             next.nextNode += 1
         }
         try store.replace(next, map: map)
-        let responders: Int = answer.nodes.count { [.answered, .putBack].contains($0.state) }
-        let advice = PlanAdvice(answer, RecoveryRequest())
+        let responders: Int = response.nodes.count { [.responded, .putBack].contains($0.state) }
+        let advice = PlanAdvice(response, RecoveryRequest())
         let restore: [String] = (advice.restore?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }
         let effects: [String] =
-            answer.incomplete.isEmpty
+            response.incomplete.isEmpty
             ? ["no acknowledged writes were lost"] : advice.losses + ["their transactions may be incomplete"] + restore
         store.events.log(
             .alarmCleared, .warning,
             (["The cluster was recovered from \(responders) \(responders == 1 ? "node" : "nodes")"] + effects)
                 .joined(separator: "; "), code: .recoveryNeeded)
-        var answer = answer
-        answer.done = true
-        return answer
+        var response = response
+        response.done = true
+        return response
     }
 }

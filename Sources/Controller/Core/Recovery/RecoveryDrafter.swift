@@ -12,27 +12,28 @@ struct RecoveryDrafter {
         _ round: Inquiry, _ vetting: Vetting, random: inout any RandomNumberGenerator
     ) throws(ControllerError) -> RecoveryDraft {
         let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
-        let ordered = vetting.believed.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
+        let ordered = vetting.trusted.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
         var maps = ordered.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
         if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
         let newest = try newestMap(of: maps)
         let putBack = Set(
-            ordered.filter { answer in
-                answer.isOlderThanKnown || request.restored.contains(answer.heartbeat.name)
-                    || maps.contains { Self.remembers($0, newer: answer.heartbeat) }
+            ordered.filter { response in
+                response.isOlderThanKnown || request.restored.contains(response.heartbeat.name)
+                    || maps.contains { Self.remembers($0, newer: response.heartbeat) }
             }.map(\.heartbeat.node))
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
-            witnesses: ordered.map { witness($0, in: newest, isPutBack: putBack.contains($0.heartbeat.node)) })
+            witnesses: ordered.map { witness($0, in: newest, isRestored: putBack.contains($0.heartbeat.node)) })
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
         // Nodes that did not respond return as new members if the cluster has continued without them.
         let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
         let holders = Set(plan.partitions.flatMap(\.everyone))
         let records =
-            ordered.map { answer in
-                let node = answer.heartbeat.node
+            ordered.map { response in
+                let node = response.heartbeat.node
                 var record = self.record(
-                    of: answer, in: newest, cluster: cluster, isPutBack: putBack.contains(node), epoch, random: &random)
+                    of: response, in: newest, cluster: cluster, isRestored: putBack.contains(node), epoch,
+                    random: &random)
                 record.isRemoved = newest.node(node) == nil && !holders.contains(node)
                 return record
             } + kept.map { NodeRecord($0) }
@@ -47,9 +48,9 @@ struct RecoveryDrafter {
         map.dropped = Self.dropped(former.filter { !request.excluded.contains($0.name) }, from: map)
         let numbers =
             maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
-        let isAhead: Bool = request.included.contains { vetting.believed[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
+        let isAhead: Bool = request.included.contains { vetting.trusted[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
         var draft = RecoveryDraft(
-            answer: RecoveryDocument(
+            response: RecoveryDocument(
                 cluster: map.name, done: false,
                 needed: isNeeded || isAhead || !putBack.isEmpty || !plan.withoutQuorum.isEmpty,
                 level: map.level, nodes: Self.rows(ordered, restored: putBack, silent: silent, vetting.outsiders),
@@ -58,22 +59,22 @@ struct RecoveryDrafter {
                 mustBeOff: mustBeOff.map { name(of: $0, in: maps) }),
             map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
             former: former.map { FormerNode(id: $0.id, name: $0.name) },
-            policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
+            policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? inferredPolicy(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
             highestNode: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
-        Self.describe(plan, of: ordered, newest, in: &draft.answer)
+        Self.describe(plan, of: ordered, newest, in: &draft.response)
         return draft
     }
 
-    private func witness(_ answer: Inquiry.Answer, in map: ClusterMap, isPutBack: Bool) -> RecoveryPlan.Witness {
-        let heartbeat: Heartbeat = answer.heartbeat
+    private func witness(_ response: Inquiry.Response, in map: ClusterMap, isRestored: Bool) -> RecoveryPlan.Witness {
+        let heartbeat: Heartbeat = response.heartbeat
         let node = PlacementNode(
             id: heartbeat.node, zone: heartbeat.zone,
             // A node that has left the cluster only supplies its remaining data.
             accepts: map.node(heartbeat.node)?.isDraining == false,
             weight: heartbeat.weight ?? PlacementNode.standardWeight
         ).excludingSiblings(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
-        var witness = RecoveryPlan.Witness(node: node, isPutBack: isPutBack, holdings: answer.holdings)
+        var witness = RecoveryPlan.Witness(node: node, isRestored: isRestored, holdings: response.holdings)
         witness.isLeftBehind = Self.isLeftBehind(heartbeat, map)
         return witness
     }
@@ -91,9 +92,9 @@ struct RecoveryDrafter {
     }
 
     private static func describe(
-        _ plan: RecoveryPlan, of answers: [Inquiry.Answer], _ map: ClusterMap, in document: inout RecoveryDocument
+        _ plan: RecoveryPlan, of responses: [Inquiry.Response], _ map: ClusterMap, in document: inout RecoveryDocument
     ) {
-        let leftBehind: [String] = answers.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
+        let leftBehind: [String] = responses.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
         document.leftBehind = leftBehind.isEmpty ? nil : leftBehind
         document.withoutQuorum = plan.withoutQuorum.isEmpty ? nil : plan.withoutQuorum
         document.lost = plan.lost.isEmpty ? nil : plan.lost
@@ -113,14 +114,14 @@ struct RecoveryDrafter {
     private var ownEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }
 
     private static func rows(
-        _ answers: [Inquiry.Answer], restored: Set<NodeID>, silent: [NodeInfo], _ outsiders: [Vetting.Outsider]
+        _ responses: [Inquiry.Response], restored: Set<NodeID>, silent: [NodeInfo], _ outsiders: [Vetting.Outsider]
     ) -> [RecoveryDocument.Node] {
         func row(_ heartbeat: Heartbeat, _ state: RecoveryDocument.Node.State) -> RecoveryDocument.Node {
             RecoveryDocument.Node(
                 name: heartbeat.name, state: state, mapEpoch: heartbeat.mapEpoch, keys: heartbeat.keys)
         }
         let absent: [NodeInfo] = silent.filter { node in !outsiders.contains { $0.heartbeat.name == node.name } }
-        return answers.map { row($0.heartbeat, restored.contains($0.heartbeat.node) ? .putBack : .answered) }
+        return responses.map { row($0.heartbeat, restored.contains($0.heartbeat.node) ? .putBack : .responded) }
             + absent.map { RecoveryDocument.Node(name: $0.name, state: .silent) }
             + outsiders.map { row($0.heartbeat, $0.isUndecided ? .unverified : .excluded) }
     }
@@ -141,14 +142,14 @@ struct RecoveryDrafter {
 
     /// Whether the responding nodes rule out an embedded controller among the nodes that did not respond.
     private static func fencesController(
-        _ answers: [Inquiry.Answer], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
+        _ responses: [Inquiry.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
         // The failed controller may have retired, and its last map may have reached only nodes that did not respond.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
         // An interrupted recovery may have created a system partition on other nodes.
-        if fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
-        let intact = answers.map(\.heartbeat.node).filter { !restored.contains($0) }
-        let reported = answers.flatMap(\.holdings.partitions).filter { $0.partition == .system }.map(\.membership)
+        if fence == 0, responses.contains(where: { $0.holdings.fence > map.epoch }) { return false }
+        let intact = responses.map(\.heartbeat.node).filter { !restored.contains($0) }
+        let reported = responses.flatMap(\.holdings.partitions).filter { $0.partition == .system }.map(\.membership)
         return ([system] + reported.filter { $0.epoch > system.epoch }).allSatisfy {
             $0.canWork(with: intact, policy: .standard)
         }
@@ -157,7 +158,7 @@ struct RecoveryDrafter {
     /// Infers the policy that an operator set with `kv policy`, for when the controller's own record of it is lost.
     /// Without that command, the map would have the policy of the configuration file. This does not apply below cluster
     /// level 6, where the map has the policy with which the cluster was created.
-    private func policySaid(in map: ClusterMap) -> ReplicationPolicy? {
+    private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }
 
@@ -168,10 +169,10 @@ struct RecoveryDrafter {
     }
 
     private func record(
-        of answer: Inquiry.Answer, in map: ClusterMap, cluster: UInt64, isPutBack: Bool, _ epoch: UInt64,
+        of response: Inquiry.Response, in map: ClusterMap, cluster: UInt64, isRestored: Bool, _ epoch: UInt64,
         random: inout any RandomNumberGenerator
     ) -> NodeRecord {
-        let heartbeat = answer.heartbeat
+        let heartbeat = response.heartbeat
         var record = NodeRecord(heartbeat, id: heartbeat.node)
         let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
         if let known, known.id == heartbeat.node {
@@ -180,7 +181,7 @@ struct RecoveryDrafter {
         }
         record.isDraining = map.node(heartbeat.node)?.isDraining ?? false
         record.certifiedSince = map.node(heartbeat.node)?.certifiedSince
-        if isPutBack {
+        if isRestored {
             record.renewal = NodeRecord.Renewal(incarnation: heartbeat.incarnation, fence: epoch)
             record.incarnation = UInt64.random(in: 1...UInt64.max, using: &random)
         }

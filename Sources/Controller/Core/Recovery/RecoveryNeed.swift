@@ -4,12 +4,12 @@ enum RecoveryNeed: Hashable, Sendable {
     /// another cluster.
     case unknownCluster(nodes: [String])
     /// A node has a newer map than the controller's data directory.
-    case oldFolder(node: String, theirs: UInt64, ours: UInt64)
+    case oldDirectory(node: String, theirs: UInt64, ours: UInt64)
     /// A node and the controller have different maps for the same epoch.
     case otherMap(node: String, epoch: UInt64)
     /// A recovery was started, and these nodes now accept no other maps.
     case unfinished(nodes: [String])
-    case underWay
+    case inProgress
     /// The system partition has no leader.
     case noController
 
@@ -20,7 +20,7 @@ enum RecoveryNeed: Hashable, Sendable {
                 + "that is unknown to the controller. The nodes continue to serve requests, but re-replication "
                 + "and rebalancing are paused. Restore the controller's data directory, or rebuild the cluster "
                 + "map from the nodes with kv recover"
-        case .oldFolder(let node, let theirs, let ours):
+        case .oldDirectory(let node, let theirs, let ours):
             "The controller's data directory is outdated: it has map epoch \(ours), but \(node) has epoch "
                 + "\(theirs). The nodes continue to serve requests, but re-replication and rebalancing are "
                 + "paused. Restore the latest data directory, or rebuild the cluster map from the nodes with kv "
@@ -34,7 +34,7 @@ enum RecoveryNeed: Hashable, Sendable {
                 + "\(nodes.joined(separator: ", ")). Run kv recover again"
         case .noController:
             "No controller is active. \(Advice.pointer)"
-        case .underWay:
+        case .inProgress:
             "A recovery is in progress (kv recover). Other changes are paused"
         }
     }

@@ -26,7 +26,7 @@ struct Vetting {
         let hasLeft: Bool
     }
 
-    let believed: [String: Inquiry.Answer]
+    let trusted: [String: Inquiry.Response]
     /// The newest trusted map.
     let map: ClusterMap?
     /// In order of their names.
@@ -37,50 +37,50 @@ struct Vetting {
         let request: RecoveryRequest = round.request
         // An earlier recovery, or the first round of this one, may have started from the highest plausible number.
         let ceiling: UInt64 = max(CounterRange.plausible, max(round.fence, own?.epoch ?? 0) + 1 << 32)
-        let candidates: [String: Inquiry.Answer] = round.answers.filter { name, answer in
+        let candidates: [String: Inquiry.Response] = round.responses.filter { name, response in
             request.included.contains(name)
-                || !request.excluded.contains(name) && Self.isPlausible(answer, upTo: ceiling)
+                || !request.excluded.contains(name) && Self.isPlausible(response, upTo: ceiling)
         }
-        func members(of map: ClusterMap?) -> [String: Inquiry.Answer] {
-            candidates.filter { name, answer in
+        func members(of map: ClusterMap?) -> [String: Inquiry.Response] {
+            candidates.filter { name, response in
                 if request.included.contains(name) { return true }
-                guard let map else { return answer.standing.permits(.testify) }
-                return answer.heartbeat.credential.standing(among: map.nodes).permits(.participate)
-                    && !map.isDropped(by: answer.heartbeat)
+                guard let map else { return response.standing.permits(.testify) }
+                return response.heartbeat.credential.standing(among: map.nodes).permits(.participate)
+                    && !map.isDropped(by: response.heartbeat)
             }
         }
-        var (believed, map): ([String: Inquiry.Answer], ClusterMap?) = (members(of: own), own)
+        var (trusted, map): ([String: Inquiry.Response], ClusterMap?) = (members(of: own), own)
         // If no member of the controller's map responds, only the configuration is left.
-        if believed.keys.allSatisfy(request.included.contains) { believed = members(of: nil) }
-        while let next = Self.map(after: map?.epoch ?? 0, in: believed) {
-            believed = members(of: next)
+        if trusted.keys.allSatisfy(request.included.contains) { trusted = members(of: nil) }
+        while let next = Self.map(after: map?.epoch ?? 0, in: trusted) {
+            trusted = members(of: next)
             map = next
         }
-        self.believed = believed
+        self.trusted = trusted
         self.map = map
-        outsiders = senders.filter { believed[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }.compactMap {
+        outsiders = senders.filter { trusted[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }.compactMap {
             Self.outsider($0, round, map)
         }
     }
 
-    private static func map(after epoch: UInt64, in answers: [String: Inquiry.Answer]) -> ClusterMap? {
-        answers.sorted { $0.key < $1.key }.compactMap(\.value.holdings.map).filter { $0.epoch > epoch }.min {
+    private static func map(after epoch: UInt64, in responses: [String: Inquiry.Response]) -> ClusterMap? {
+        responses.sorted { $0.key < $1.key }.compactMap(\.value.holdings.map).filter { $0.epoch > epoch }.min {
             $0.epoch < $1.epoch
         }
     }
 
-    private static func isPlausible(_ answer: Inquiry.Answer, upTo ceiling: UInt64) -> Bool {
-        let holdings: Holdings = answer.holdings
+    private static func isPlausible(_ response: Inquiry.Response, upTo ceiling: UInt64) -> Bool {
+        let holdings: Holdings = response.holdings
         let memberships: [Membership] = (holdings.map?.partitions ?? []) + holdings.partitions.map(\.membership)
         let ids: [NodeID] = memberships.flatMap(\.everyone) + (holdings.map?.nodes.map(\.id) ?? [])
         return memberships.reduce(holdings.highest) { max($0, $1.highestEpoch) } <= ceiling
-            && ids.reduce(answer.heartbeat.node, max) <= CounterRange.plausibleNode
+            && ids.reduce(response.heartbeat.node, max) <= CounterRange.plausibleNode
     }
 
     /// `nil` for a member that has merely not responded.
     private static func outsider(_ sender: Sender, _ round: Inquiry, _ map: ClusterMap?) -> Outsider? {
         let (heartbeat, name): (Heartbeat, String) = (sender.heartbeat, sender.heartbeat.name)
-        let holdings: Holdings? = round.answers[name]?.holdings
+        let holdings: Holdings? = round.responses[name]?.holdings
         let isExcluded: Bool = round.request.excluded.contains(name)
         let isListed: Bool = map?.node(named: name) != nil
         guard isExcluded || holdings != nil || !isListed else { return nil }

@@ -29,13 +29,13 @@ struct Assessment {
 
     /// O(partitions).
     init(_ view: ClusterView, _ changes: PlannedChanges) {
-        let (leaders, memory): ([LeaderReport?], VerdictMemory) = (view.leaders(), changes.verdictMemory)
+        let (leaders, memory): ([LeaderReport?], HealthHistory) = (view.leaders(), changes.healthHistory)
         let (health, memberships): (ClusterHealth, [Membership]) = (
             view.health(leaders: leaders), view.clusterMap?.partitions ?? []
         )
-        let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
+        let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
         let isMoving: Bool =
-            memberships.contains(where: \.isJoint) || view.now < memory.map.since + VerdictMemory.planningMilliseconds
+            memberships.contains(where: \.isJoint) || view.now < memory.map.since + HealthHistory.planningMilliseconds
         let observed = ObservedFailures(view, memory, health)
         let followed: Set<PartitionID> = Set(
             view.reports.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })

@@ -4,7 +4,7 @@ import KVProtocols
 /// Reports that there is, or could be, a second cluster with this one's nodes.
 struct ContinuationReport {
     let view: ClusterView
-    /// See `Intruders.divergedNames`.
+    /// See `ForeignProcesses.divergedNames`.
     let diverged: [String]
 
     func reasons() -> [Reason] {

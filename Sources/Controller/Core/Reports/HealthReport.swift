@@ -11,7 +11,7 @@ struct HealthReport {
     let assessment: Assessment
     let admission: Admission
     let bootstrap: Bootstrap
-    let intruders: Intruders
+    let foreignProcesses: ForeignProcesses
     let recovery: Recovery
     let alarm: LossAlarm
     let shortage: SpaceShortage
@@ -47,12 +47,12 @@ struct HealthReport {
         health.reasonNodes = reasons.map(\.node)
         let steps: [AdviceDocument] = StatusAdvice(
             view: view, wall: wall, reasons: reasons, admission: admission, alarmed: health.alarm ?? [],
-            diverged: intruders.divergedNames(view)
+            diverged: foreignProcesses.divergedNames(view)
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
         health.waitingForSpace = ShortageDocument(shortage, view)
         health.conditions = conditionDocuments()
-        if SystemReport(view: view).isMoving(changes.verdictMemory) { health.controllerMoving = true }
+        if SystemReport(view: view).isMoving(changes.healthHistory) { health.controllerMoving = true }
         health.controllerNodes = view.clusterMap?.system?.members.compactMap { view.clusterMap?.node($0)?.name }
             .sorted()
         health.clusterID = view.clusterMap.map { String($0.cluster) }
@@ -62,7 +62,7 @@ struct HealthReport {
     }
 
     private var continuations: ContinuationReport {
-        ContinuationReport(view: view, diverged: intruders.divergedNames(view))
+        ContinuationReport(view: view, diverged: foreignProcesses.divergedNames(view))
     }
 
     private var failures: FailureReport { FailureReport(view: view, assessment: assessment, isHalted: alarm.isRaised) }
@@ -76,7 +76,7 @@ struct HealthReport {
         if let storageFailure {
             reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
-        reasons += host.reasons + intruders.reasons + ZoneReport(view: view).reasons()
+        reasons += host.reasons + foreignProcesses.reasons + ZoneReport(view: view).reasons()
         if view.clusterMap == nil, recovery.need(view) == nil, let obstacle = bootstrap.obstacle(view) {
             reasons.append(Reason(.nodeWaiting, obstacle))
         }
@@ -176,9 +176,9 @@ struct HealthReport {
             StandbyReport(view)?.notes ?? [], continuations.notes(), failures.notes(), changes.changeNotes(assessment),
             UpgradeStatus(view: view).notes(),
             PolicyStatus(view: view).notes(alarm: alarm),
-            SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
+            SystemReport(view: view).notes(), BackendChanges.notes(view), foreignProcesses.notes,
             ZoneReport(view: view).notes(assessment),
-            nameNotes(), asideNotes(), certificateNotes(), hostNotes(), otherNotes,
+            nameNotes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,
         ].flatMap { $0 }
     }
 
@@ -205,11 +205,11 @@ struct HealthReport {
     }
 
     /// Notes about old data that nodes have moved aside, and that an operator may delete.
-    private func asideNotes() -> [String] {
+    private func oldDataNotes() -> [String] {
         view.state.members.compactMap { member in
-            guard let folders = view.reports[member.id]?.setAside, !folders.isEmpty else { return nil }
+            guard let directories = view.reports[member.id]?.setAside, !directories.isEmpty else { return nil }
             return
-                "\(member.name) keeps its previous data in \(folders.joined(separator: ", ")). Delete it after "
+                "\(member.name) keeps its previous data in \(directories.joined(separator: ", ")). Delete it after "
                 + "you have verified that no data is missing"
         }
     }

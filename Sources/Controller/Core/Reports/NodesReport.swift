@@ -12,17 +12,17 @@ struct NodesReport {
     /// sorted by name. O(partitions).
     func nodes() -> NodesDocument {
         let leading = leadingCounts()
-        var answers = view.state.members.map { answer(for: $0, leading: leading) }
-        for name in view.settings.nodes where !answers.contains(where: { $0.name == name }) {
+        var responses = view.state.members.map { document(for: $0, leading: leading) }
+        for name in view.settings.nodes where !responses.contains(where: { $0.name == name }) {
             // A removed node is a problem only until its process has stopped.
             let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
             guard view.state.node(named: name)?.isRemoved != true || isRunning else { continue }
-            answers.append(stranger(name) ?? waiting(name))
+            responses.append(stranger(name) ?? waiting(name))
         }
         let ranks = NodeDocument.State.worstFirst
         func rank(_ node: NodeDocument) -> Int { ranks.firstIndex(of: node.state) ?? 0 }
-        answers.sort { (rank($0), $0.name) < (rank($1), $1.name) }
-        return NodesDocument(nodes: answers)
+        responses.sort { (rank($0), $0.name) < (rank($1), $1.name) }
+        return NodesDocument(nodes: responses)
     }
 
     /// One node with its partitions.
@@ -32,14 +32,14 @@ struct NodesReport {
             guard view.isAwaited(name) else {
                 throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
             }
-            var answer = stranger(name) ?? waiting(name)
-            answer.partitions = []
-            return answer
+            var response = stranger(name) ?? waiting(name)
+            response.partitions = []
+            return response
         }
-        var answer = answer(for: record, leading: leadingCounts())
-        answer.partitions =
+        var response = document(for: record, leading: leadingCounts())
+        response.partitions =
             view.clusterMap?.partitions.enumerated().filter { $0.element.contains(record.id) }.map(\.offset) ?? []
-        return answer
+        return response
     }
 
     private func leadingCounts() -> [NodeID: Int] {
@@ -66,7 +66,7 @@ struct NodesReport {
         }
     }
 
-    private func answer(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
+    private func document(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
         let report = view.reports[record.id]
         let status = view.detector.status(of: record.id)
         let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
@@ -101,25 +101,25 @@ struct NodesReport {
             )
         }
         if let refusal = rejections.displayed(record.name) { reasons.insert(Reason(.nodeRejected, refusal), at: 0) }
-        var answer = NodeDocument(
+        var response = NodeDocument(
             name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.standardWeight)
-        if record.isDraining, left == 0 { answer.drained = true }
-        if record.isRemoving { answer.removing = true }
-        answer.id = record.id.rawValue
-        (answer.address, answer.peerAddress, answer.zone) = (record.address, record.peerAddress, record.zone)
-        (answer.replicas, answer.leading) = (replicas, leading[record.id] ?? 0)
-        (answer.incarnation, answer.boot) = (String(record.incarnation, radix: 16), record.boot)
+        if record.isDraining, left == 0 { response.drained = true }
+        if record.isRemoving { response.removing = true }
+        response.id = record.id.rawValue
+        (response.address, response.peerAddress, response.zone) = (record.address, record.peerAddress, record.zone)
+        (response.replicas, response.leading) = (replicas, leading[record.id] ?? 0)
+        (response.incarnation, response.boot) = (String(record.incarnation, radix: 16), record.boot)
         if let report {
-            (answer.backend, answer.version) = (report.backend, report.version)
-            (answer.keys, answer.bytesOnDisk) = (report.keys, report.bytesOnDisk)
-            answer.describeBackend(from: report)
-            answer.unflushed = report.unflushed
-            answer.level = report.level
-            answer.quarantines = report.corruption?.quarantines
-            answer.verificationMismatches = report.corruption?.mismatches
-            answer.lastHeartbeatMsAgo = silent
+            (response.backend, response.version) = (report.backend, report.version)
+            (response.keys, response.bytesOnDisk) = (report.keys, report.bytesOnDisk)
+            response.describeBackend(from: report)
+            response.unflushed = report.unflushed
+            response.level = report.level
+            response.quarantines = report.corruption?.quarantines
+            response.verificationMismatches = report.corruption?.mismatches
+            response.lastHeartbeatMsAgo = silent
         }
-        return answer
+        return response
     }
 
     /// A configured node that belongs to another cluster, as long as that may be the controller's fault.
@@ -130,16 +130,16 @@ struct NodesReport {
         let reason =
             isUp
             ? Reason(.unknownCluster, "It belongs to a cluster that is unknown to the controller.") : .silence(silent)
-        var answer = NodeDocument(
+        var response = NodeDocument(
             name: name, state: isUp ? .up : .down, because: [reason],
             weight: heartbeat.weight ?? PlacementNode.standardWeight)
-        answer.id = heartbeat.node.rawValue
-        (answer.address, answer.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
-        (answer.zone, answer.backend, answer.version) = (heartbeat.zone, heartbeat.backend, heartbeat.version)
-        (answer.keys, answer.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
-        answer.describeBackend(from: heartbeat)
-        (answer.leading, answer.lastHeartbeatMsAgo) = (heartbeat.leading.count, silent)
-        (answer.incarnation, answer.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
-        return answer
+        response.id = heartbeat.node.rawValue
+        (response.address, response.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
+        (response.zone, response.backend, response.version) = (heartbeat.zone, heartbeat.backend, heartbeat.version)
+        (response.keys, response.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
+        response.describeBackend(from: heartbeat)
+        (response.leading, response.lastHeartbeatMsAgo) = (heartbeat.leading.count, silent)
+        (response.incarnation, response.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
+        return response
     }
 }

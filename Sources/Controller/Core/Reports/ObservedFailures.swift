@@ -17,7 +17,7 @@ struct ObservedFailures {
 
     /// How long failures must last before they are reported: longer than the default timeout plus a failover, but short
     /// enough for a report within 10 s.
-    private static let lastingMilliseconds: Int = 8_000
+    private static let minimumDurationMilliseconds: Int = 8_000
     /// How long requests continue to fail after an outage has ended, while leaders are elected.
     private static let aftermathMilliseconds: Int = 2_000
     private static let maximumCauses: Int = 6
@@ -28,7 +28,7 @@ struct ObservedFailures {
     private var since: Int = 0
 
     /// O(nodes), plus the size of the reported failures.
-    init(_ view: ClusterView, _ memory: VerdictMemory, _ health: ClusterHealth) {
+    init(_ view: ClusterView, _ memory: HealthHistory, _ health: ClusterHealth) {
         let count: Int = view.clusterMap?.partitions.count ?? 0
         let all: [Series] = Self.series(view)
         let delays: [Series] = all.filter { $0.requests.cause == .slowCommit }
@@ -39,7 +39,7 @@ struct ObservedFailures {
         }
         for period in Self.periods(of: failures) {
             guard let first = period.first?.first,
-                period.contains(where: { $0.last - first >= Self.lastingMilliseconds })
+                period.contains(where: { $0.last - first >= Self.minimumDurationMilliseconds })
             else { continue }
             for series in period {
                 // An outage has a reason of its own.

@@ -28,20 +28,22 @@ struct PartitionsReport {
             case .underReplicated: summary.underReplicated += 1
             default: summary.leaderless += 1
             }
-            var answer = PartitionsDocument.Partition(
+            var response = PartitionsDocument.Partition(
                 partition: index, epoch: membership.epoch, members: membership.members.map(view.name),
                 previous: membership.previous?.map(view.name), leader: leader.map { view.name(of: $0.node) },
                 synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
                 lagging: lagging.map(view.name), state: state,
                 progress: leader.flatMap { work.progress(of: index, $0) })
-            (answer.reads, answer.writes, answer.redundancy) = (assessed.reads, assessed.writes, assessed.redundancy)
-            if !quarantined.isEmpty { answer.quarantined = quarantined.map(view.name) }
+            (response.reads, response.writes, response.redundancy) = (
+                assessed.reads, assessed.writes, assessed.redundancy
+            )
+            if !quarantined.isEmpty { response.quarantined = quarantined.map(view.name) }
             let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
             let needed = (write: quorum.write(of: count), read: quorum.read(of: count))
             if needed != (count / 2 + 1, count / 2 + 1) {
-                (answer.writeQuorum, answer.readQuorum) = (needed.write, needed.read)
+                (response.writeQuorum, response.readQuorum) = (needed.write, needed.read)
             }
-            return answer
+            return response
         }
         let rank = PartitionsDocument.State.worstFirst
         list.sort { left, right in
@@ -49,6 +51,6 @@ struct PartitionsReport {
                 < (rank.firstIndex(of: right.state) ?? 0, right.partition)
         }
         return PartitionsDocument(
-            summary: summary, work: view.state.work.map { work.answer($0, map, now: now) }, partitions: list)
+            summary: summary, work: view.state.work.map { work.document($0, map, now: now) }, partitions: list)
     }
 }

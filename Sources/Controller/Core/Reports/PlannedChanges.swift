@@ -6,12 +6,12 @@ import KVProtocols
 /// always a fault, whatever the reason.
 struct PlannedChanges {
     let view: ClusterView
-    let verdictMemory: VerdictMemory
+    let healthHistory: HealthHistory
     let rejections: Rejections
 
     /// The state of a partition without a leader.
     func leaderlessState(_ partition: Int, _ membership: Membership) -> PartitionsDocument.State {
-        guard verdictMemory.gaps.wasLed(partition), !verdictMemory.gaps.isFault(partition), canElect(membership)
+        guard healthHistory.gaps.wasLed(partition), !healthHistory.gaps.isFault(partition), canElect(membership)
         else {
             return .leaderless
         }
@@ -46,7 +46,7 @@ struct PlannedChanges {
 
     /// Whether an operator has just added the node to the configuration.
     func isBeingAdded(_ name: String) -> Bool {
-        view.state.node(named: name) == nil && rejections[name] == nil && view.now < verdictMemory.addingUntil
+        view.state.node(named: name) == nil && rejections[name] == nil && view.now < healthHistory.addingUntil
     }
 
     /// Notes about planned changes in progress.

@@ -22,14 +22,14 @@ struct PolicyStatus {
 
     func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
         let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? wantedPolicy : map.policy
-        let takers: Int = takers
+        let replicaCapacity: Int = replicaCapacity
         // A standby lacks the record of `kv policy`, and infers it as a recovery does.
         let isCommanded: Bool =
             view.state.policy != nil || view.settings.mode == .standIn && policy != view.settings.policy
         var document = PolicyDocument(
             replicas: policy.replicas, writeQuorum: policy.write, readQuorum: policy.read,
-            source: isCommanded ? .command : .configuration, nodes: takers,
-            partitionsLeft: map.partitions.count { !isInForce(policy, in: $0, takers: takers) })
+            source: isCommanded ? .command : .configuration, nodes: replicaCapacity,
+            partitionsLeft: map.partitions.count { !isInForce(policy, in: $0, replicaCapacity: replicaCapacity) })
         (document.pending, document.unapplied) = (pendingChange(in: map, alarm: alarm), unapplied)
         return document
     }
@@ -67,7 +67,7 @@ struct PolicyStatus {
     /// A note on why the change to the map's policy is still pending; `nil` if all partitions have the policy's replica
     /// count and quorum sizes.
     private func pendingChange(in map: ClusterMap, alarm: LossAlarm) -> String? {
-        let replicas = min(map.policy.replicas, takers)
+        let replicas = min(map.policy.replicas, replicaCapacity)
         let pending = map.partitions.enumerated().filter { _, partition in
             // The previous set stays in force until the move ends.
             let quorum = (partition.isJoint ? partition.previousQuorum : partition.quorum) ?? map.unsizedPolicy.quorum
@@ -107,17 +107,18 @@ struct PolicyStatus {
     func notes(alarm: LossAlarm) -> [String] {
         guard let map = view.clusterMap else { return [] }
         let prefix: String =
-            view.isolatesZones && takers < map.policy.replicas
+            view.isolatesZones && replicaCapacity < map.policy.replicas
             ? "isolate_zones counts the nodes of a zone as one node. " : ""
-        let remark: String? = map.policy == wantedPolicy ? map.policy.remark(nodes: takers).map { prefix + $0 } : nil
+        let remark: String? =
+            map.policy == wantedPolicy ? map.policy.remark(nodes: replicaCapacity).map { prefix + $0 } : nil
         return [remark, pendingChange(in: map, alarm: alarm), unapplied, unappliedOnNodes].compactMap { $0 }
     }
 
     /// The number of nodes that may hold replicas.
-    var takers: Int { view.capacity(of: view.state.members.filter { !$0.isDraining }) }
+    var replicaCapacity: Int { view.capacity(of: view.state.members.filter { !$0.isDraining }) }
 
-    private func isInForce(_ policy: ReplicationPolicy, in partition: Membership, takers: Int) -> Bool {
-        !partition.isJoint && partition.members.count == min(policy.replicas, takers)
+    private func isInForce(_ policy: ReplicationPolicy, in partition: Membership, replicaCapacity: Int) -> Bool {
+        !partition.isJoint && partition.members.count == min(policy.replicas, replicaCapacity)
             && (partition.quorum ?? view.clusterMap?.unsizedPolicy.quorum) == policy.quorum
     }
 

@@ -22,7 +22,7 @@ struct ZoneReport {
         return reasons
     }
 
-    private var lacksZones: Bool { PolicyStatus(view: view).takers < view.clusterMap?.policy.replicas ?? 0 }
+    private var lacksZones: Bool { PolicyStatus(view: view).replicaCapacity < view.clusterMap?.policy.replicas ?? 0 }
 
     func notes(_ assessment: Assessment) -> [String] {
         var notes: [String] = criticalZones(assessment)

@@ -66,7 +66,7 @@ struct Standby {
                 random: SystemRandomNumberGenerator())
             current.tickedAt = now
         }
-        current.core?.note(vantage(current, status, map, now: now))
+        current.core?.note(standbyContext(current, status, map, now: now))
         while now - current.tickedAt >= 100 {
             current.tickedAt = min(now, current.tickedAt + Self.tickInterval)
             current.core?.tick(nowMilliseconds: current.tickedAt)
@@ -83,19 +83,20 @@ struct Standby {
         return Period(begunAt: now, confirmedAt: now, tickedAt: now)
     }
 
-    private func vantage(_ period: Period, _ status: SystemStatus, _ map: ClusterMap, now: Int) -> Vantage {
+    private func standbyContext(_ period: Period, _ status: SystemStatus, _ map: ClusterMap, now: Int) -> StandbyContext
+    {
         // A search takes up to 2 s, and tries only eight of the nodes that do not replicate the controller's state.
         let window: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
         let own: NodeID? = host.flatMap { map.node(named: $0)?.id }
         let running: Set<NodeID> = Set(map.nodes.map(\.id).filter { $0 == own || status.connected.contains($0) })
-        return Vantage(
+        return StandbyContext(
             host: host, leader: status.leader, running: running,
             unheard: running.filter { node in period.heardAt[node].map { now - $0 > window } ?? true })
     }
 }
 
 /// The information that a `Standby`'s process has in addition to heartbeats.
-struct Vantage {
+struct StandbyContext {
     /// `nil` in a separate controller.
     let host: String?
     /// The elected controller, which does not respond.

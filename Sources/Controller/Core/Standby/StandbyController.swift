@@ -36,7 +36,7 @@ package actor StandbyController {
             defer { group.cancelAll() }
             group.addTask { try await abandonable(call) }
             group.addTask {
-                try await Task.sleep(for: .milliseconds(QueueExecutor.patienceMilliseconds))
+                try await Task.sleep(for: .milliseconds(QueueExecutor.stallMilliseconds))
                 return nil
             }
             return try await group.next() ?? nil

@@ -5,18 +5,18 @@ import KVProtocols
 /// Explains why a `Standby` responds in place of the controller, and omits the information that a standby cannot have.
 struct StandbyReport {
     private let view: ClusterView
-    private let vantage: Vantage
+    private let standbyContext: StandbyContext
 
     /// `nil` for the view of a controller.
     init?(_ view: ClusterView) {
-        guard let vantage = view.vantage else { return nil }
+        guard let standbyContext = view.standbyContext else { return nil }
         self.view = view
-        self.vantage = vantage
+        self.standbyContext = standbyContext
     }
 
     /// The nodes that appear to be running, but whose state is unknown.
     private var unheard: [NodeID] {
-        guard vantage.host == nil else { return vantage.unheard.sorted() }
+        guard standbyContext.host == nil else { return standbyContext.unheard.sorted() }
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
     }
 
@@ -25,7 +25,7 @@ struct StandbyReport {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter { view.detector.isLive($0) || view.blockage(of: $0) != nil }
         return system.canWork(with: live, policy: .standard)
-            && (vantage.leader != nil || live.contains(where: view.isUnresponsive))
+            && (standbyContext.leader != nil || live.contains(where: view.isUnresponsive))
     }
 
     var reason: Reason {
@@ -50,7 +50,8 @@ struct StandbyReport {
 
     /// No node can distinguish the failure of its peers from its own isolation.
     var notes: [String] {
-        guard let host = vantage.host, view.state.members.contains(where: { !view.detector.isLive($0.id) }) else {
+        guard let host = standbyContext.host, view.state.members.contains(where: { !view.detector.isLive($0.id) })
+        else {
             return []
         }
         return ["This is the view of \(host). Nodes that it cannot reach may still be serving, so check them first"]
@@ -68,7 +69,7 @@ struct StandbyReport {
         let names: [String] = unheard.map(view.name)
         guard !names.isEmpty, view.leftBehind.isEmpty else { return }
         let absence: Reason =
-            vantage.host.map {
+            standbyContext.host.map {
                 Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")
             } ?? reason
         let partial = Reason(

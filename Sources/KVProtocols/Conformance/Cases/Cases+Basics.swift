@@ -8,7 +8,7 @@ extension ConformanceSuite {
         ConformanceCase("concurrent reads get their own values", body: checkConcurrentReads),
         ConformanceCase("a write is there after reopening", needs: .durability) { store in
             let record = try store.put(Key("k"), [1])
-            try store.blaming(.lostOnOpen) {
+            try store.withLikelyCause(.lostOnOpen) {
                 try store.reopen()
                 try store.expectEqual(store.read(Key("k")), record, "the record after reopening")
             }
@@ -25,33 +25,35 @@ extension ConformanceSuite {
                 try store.expect(store.read(key) == record, "a read does not return the last write of its key")
             }
         }
-        try store.blaming(.borrowedBytes) { try roundTrip((key, [1, 0, 2])) }
-        try store.blaming(.absentKey) { try store.expectEqual(store.read(absent), nil, "an absent key") }
-        try store.blaming(.noOverwrite) { try roundTrip((key, [3])) }
-        try store.blaming(.delete) {
+        try store.withLikelyCause(.borrowedBytes) { try roundTrip((key, [1, 0, 2])) }
+        try store.withLikelyCause(.absentKey) { try store.expectEqual(store.read(absent), nil, "an absent key") }
+        try store.withLikelyCause(.noOverwrite) { try roundTrip((key, [3])) }
+        try store.withLikelyCause(.delete) {
             for key in [key, absent] { try store.backend.apply([.purge(key.partition, key)]) }
             try store.expectEqual(store.read(key), nil, "a deleted key")
         }
         let long: String = "{t}" + String(repeating: "k", count: Key.maximumLength - 4)
-        try store.blaming(.keyIdentity) {
+        try store.withLikelyCause(.keyIdentity) {
             try roundTrip((Key("{t}x"), [1]), (Key("{t}X"), [2]), (Key("{t}x "), [3]))
             try roundTrip((Key(long + "1"), [4]), (Key(long + "2"), [5]))
         }
-        try store.blaming(.longValue) { try roundTrip((key, [UInt8](repeating: 7, count: 1 << 20))) }
+        try store.withLikelyCause(.longValue) { try roundTrip((key, [UInt8](repeating: 7, count: 1 << 20))) }
     }
 
     private static func checkScans(_ store: ConformanceStore) throws {
         let first = try Key("{t}m")
         try store.put(first, [1])
-        try store.blaming(.scanStart) {
+        try store.withLikelyCause(.scanStart) {
             try store.expectEqual(store.keys(first.partition, prefix: "{t}m"), [first], "a scan from the only key")
             let rest: ScanPage = try store.backend.scan(ScanRequest(partition: first.partition, after: first, limit: 1))
             try store.expectEqual(rest.entries.map(\.key), [], "a scan after the only key")
         }
         let keys: [Key] = try [first] + ["{t}é", "{t}aa", "{t}z", "{t}B"].map { try Key($0) }
         for key in keys.dropFirst() { try store.put(key, [1]) }
-        try store.blaming(.scanOrder) { try store.expectEqual(store.keys(first.partition), keys.sorted(), "the keys") }
-        try store.blaming(.scanStop) {
+        try store.withLikelyCause(.scanOrder) {
+            try store.expectEqual(store.keys(first.partition), keys.sorted(), "the keys")
+        }
+        try store.withLikelyCause(.scanStop) {
             let page: ScanPage = try store.backend.scan(ScanRequest(partition: first.partition, limit: 1))
             try store.expectEqual(page.entries.map(\.key), [keys.sorted()[0]], "a page of one key")
         }
@@ -68,7 +70,7 @@ extension ConformanceSuite {
                 }
             }
         }
-        try store.blaming(.sharedBuffer) { try Threads.run(readers) }
+        try store.withLikelyCause(.sharedBuffer) { try Threads.run(readers) }
     }
 
     /// Returns the keys, which are in one partition.
@@ -76,7 +78,7 @@ extension ConformanceSuite {
         let keys: [Key] = try (0..<records).map { try Key("{t}\(100_000 + $0)") }
         let partition: PartitionID = keys[0].partition
         let value = [UInt8](repeating: 1, count: min(bytes / records, store.backend.capabilities.maximumValueLength))
-        try store.blaming(.batchLimit) {
+        try store.withLikelyCause(.batchLimit) {
             try store.backend.apply(keys.map { .put(partition, $0, store.record($0, value)) })
             for index in stride(from: keys.count - 1, through: 0, by: -199) {
                 try store.expect(store.read(keys[index]) != nil, "record \(index + 1) of a batch is missing")
@@ -96,7 +98,7 @@ extension ConformanceSuite {
         let keys: [Key] = try writeBatch(
             store, records: BackendLoad.batchOperations, bytes: BackendLoad.batchOperations)
         let partition: PartitionID = keys[0].partition
-        try store.blaming(.scanLimit) {
+        try store.withLikelyCause(.scanLimit) {
             let found: [Key] = try store.keys(partition, limit: BackendLoad.scanRecords, values: false)
             try store.expect(found == keys, "a scan returned \(found.count) of \(keys.count) keys")
             // A ByteStore finds the keys of a partition in a single scan.

@@ -12,7 +12,7 @@ extension ConformanceSuite {
             "what a killed process left unsynced and the next one shows or builds upon survives a power cut",
             needs: .worker
         ) { store in
-            try SecondLives(store).run()
+            try RestartAfterKill(store).run()
         },
     ]
 }

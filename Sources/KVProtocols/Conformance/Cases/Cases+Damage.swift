@@ -1,7 +1,7 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    static let damageCases: [ConformanceCase] = [
+    static let corruptionCases: [ConformanceCase] = [
         ConformanceCase("two stored values that changed places are both noticed", needs: .damage) { store in
             let keys = try [Key("{t}one"), Key("{t}two")]
             let other = try Key("{t}bystander")
@@ -11,21 +11,23 @@ extension ConformanceSuite {
             try store.put(other, [9])
             for (key, value) in zip(keys, values) { try store.put(key, value) }
             try store.backend.close()
-            try StoredBytes.swap(store.folder, values[0], Array(values[1].prefix(values[0].count)))
+            try StoredBytes.swap(store.directory, values[0], Array(values[1].prefix(values[0].count)))
             store.figures.damages += 1
             try store.open()
             for key in keys { try store.expect(.damaged, "read of \(key)") { _ = try store.read(key) } }
-            try store.besideCorruption { try store.expectEqual(store.read(other)?.value, [9], "an unaffected record") }
+            try store.toleratingBlockCorruption {
+                try store.expectEqual(store.read(other)?.value, [9], "an unaffected record")
+            }
         },
         ConformanceCase("metadata damaged on the disk is noticed", needs: .damage) { store in
             let value = Array("metadata that occurs nowhere else: 3d0f77aa".utf8)
             try store.backend.apply([.metadata(.node, "identity", value), .metadata(.node, "other", [1])])
             try store.backend.close()
-            try store.suite.damage(store.folder, Key("unused"), value)
+            try store.suite.damage(store.directory, Key("unused"), value)
             store.figures.damages += 1
             try store.open()
             try store.expect(.damaged, "metadata") { _ = try store.backend.metadata(.node, "identity") }
-            try store.besideCorruption {
+            try store.toleratingBlockCorruption {
                 try store.expectEqual(store.backend.metadata(.node, "other"), [1], "unaffected metadata")
             }
         },
@@ -33,19 +35,19 @@ extension ConformanceSuite {
             "when any file was cut off the store is refused, or each record is right, an error, or gone with all newer ones",
             needs: .worker
         ) { store in
-            try CutOffFiles(store).run()
+            try TruncatedFiles(store).run()
         },
     ]
 }
 
 /// Fills a store, closes it and truncates one file. A worker then checks how the backend handles that.
-private struct CutOffFiles {
+private struct TruncatedFiles {
     let store: ConformanceStore
-    private let scratch: ScratchFolder
+    private let scratch: ScratchDirectory
 
     init(_ store: ConformanceStore) throws {
         self.store = store
-        scratch = try ScratchFolder(in: store.suite.temporaryFolder)
+        scratch = try ScratchDirectory(in: store.suite.temporaryFolder)
     }
 
     func run() throws {
@@ -74,12 +76,12 @@ private struct CutOffFiles {
     }
 
     private func filled() throws -> String {
-        let folder = try scratch.empty("original")
+        let directory = try scratch.empty("original")
         let context = BackendContext(
-            path: folder, partitions: ConformanceSuite.partitions, options: store.suite.options)
+            path: directory, partitions: ConformanceSuite.partitions, options: store.suite.options)
         let backend = try store.suite.factory.open(context)
         for batch in Workload(seed: store.seed, isLong: false).batches { try backend.apply(batch) }
         try backend.close()
-        return folder
+        return directory
     }
 }

@@ -20,16 +20,16 @@ extension ConformanceSuite {
 }
 
 extension ConformanceStore {
-    /// Runs a worker without tracing, in `folder` or else in a new directory.
+    /// Runs a worker without tracing, in `directory` or else in a new directory.
     /// - Returns: the worker's marks.
     @discardableResult
-    func runWorker(_ kind: WorkerJob.Kind, in folder: String? = nil) throws -> [Mark] {
+    func runWorker(_ kind: WorkerJob.Kind, in directory: String? = nil) throws -> [Mark] {
         guard let worker = suite.worker else { throw ConformanceSkip("no worker is configured") }
-        let scratch = try ScratchFolder(in: suite.temporaryFolder)
-        let job = suite.job(kind, in: try folder ?? scratch.empty("store"))
+        let scratch = try ScratchDirectory(in: suite.temporaryFolder)
+        let job = suite.job(kind, in: try directory ?? scratch.empty("store"))
         let process = try WorkerProcess(worker, job, scratch: "\(scratch.path)/worker")
-        process.letGo()
+        process.startJob()
         let end = process.wait()
-        return try WorkerOutcome.check(process.saidMarks.compactMap { Mark($0) }, end, process.lastWords)
+        return try WorkerOutcome.check(process.writtenMarks.compactMap { Mark($0) }, end, process.errorOutput)
     }
 }

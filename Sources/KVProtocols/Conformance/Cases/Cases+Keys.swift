@@ -56,8 +56,9 @@ extension ConformanceSuite {
             try expectKeys([], store)
         },
         ConformanceCase("hostile keys stay inside the folder", needs: .durability) { store in
-            let parent = String(store.folder.prefix(upTo: store.folder.lastIndex(of: "/") ?? store.folder.startIndex))
-            let mine = store.folder.dropFirst(parent.count + 1)
+            let parent = String(
+                store.directory.prefix(upTo: store.directory.lastIndex(of: "/") ?? store.directory.startIndex))
+            let mine = store.directory.dropFirst(parent.count + 1)
             let canary = "canary-\(mine)"
             try store.put(Key("../\(canary)"), [1])
             try store.put(Key("\(parent)/\(canary)"), [1])

@@ -39,13 +39,13 @@ extension ConformanceSuite {
             try store.expectEqual(store.read(kept)?.value, [1], "an unaffected key")
         },
         ConformanceCase("the node's own files are left alone", needs: .durability) { store in
-            let own = "\(store.folder)/.kv-note"
+            let own = "\(store.directory)/.kv-note"
             FileTree.createEmptyFile(own)
             try store.put(Key("k"), [1])
             try store.reopen()
             try expectKeys([Key("k")], store)
             try store.backend.destroy()
-            try store.expect(FileTree.names(store.folder).contains(".kv-note"), "destroy removed a file of the node")
+            try store.expect(FileTree.names(store.directory).contains(".kv-note"), "destroy removed a file of the node")
         },
         // The registry's marker file may remain, because it is written before the backend opens.
         ConformanceCase("destroy leaves nothing behind") { store in
@@ -53,7 +53,7 @@ extension ConformanceSuite {
             try store.put(Key(String(repeating: "/", count: 480)), [1])
             try store.backend.apply([.metadata(.node, "n", [1]), .metadata(.partition(PartitionID(1)), "p", [1])])
             try store.backend.destroy()
-            let left = FileTree.names(store.folder).filter { $0 != ".backend-type" }
+            let left = FileTree.names(store.directory).filter { $0 != ".backend-type" }
             try store.expectEqual(left, [], "files")
             try store.expect(.closed, "read after destroy") { _ = try store.read(Key("k/1")) }
             try store.open()

@@ -25,16 +25,17 @@ struct CrashCheck {
 
     /// - Throws: a `ConformanceFailure` that describes the moment of the power cut, the resulting state and the
     ///   violation.
-    func check(_ state: CrashState, in folder: String) throws {
+    func check(_ state: CrashState, in directory: String) throws {
         do {
-            try DiskImage(model: model).write(state, to: folder)
-            let context = BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: options)
+            try DiskImage(model: model).write(state, to: directory)
+            let context = BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: options)
             var backend = try opened(context, "cannot be opened")
             defer { do { try backend.close() } catch { /* The check already has its result. */  } }
             let found = try content(backend)
             let isAtomic = backend.capabilities.atomicBatches
-            try compare(found, promise(at: state.moment), isAtomic: isAtomic, isAstray: !state.astray.isEmpty)
-            try goOn(&backend, context, from: found)
+            try compare(
+                found, promise(at: state.moment), isAtomic: isAtomic, hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty)
+            try checkNextBatch(&backend, context, from: found)
         } catch let failure as ConformanceFailure {
             throw ConformanceFailure("\(describe(state))\n  \(failure.message)")
         } catch {
@@ -72,14 +73,14 @@ struct CrashCheck {
             let shown = model.shown(at: moment)
         else { return }
         let found = workload.state(afterOperations: shown)
-        try compare(found, promise(at: moment - 1), isAtomic: isAtomic, isAstray: false)
+        try compare(found, promise(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
-    /// - Parameter isAstray: whether entries of one directory survived although earlier entries of another were lost.
-    ///   In that case, any subset of a non-atomic batch may be present.
+    /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
+    ///   were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(
         _ found: ReferenceState, _ promise: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
-        isAstray: Bool
+        hasOutOfOrderLoss: Bool
     ) throws {
         let before = promise.before
         if found == before { return }
@@ -88,7 +89,7 @@ struct CrashCheck {
         }
         let steps = Workload.states(of: batch, after: before)
         if found == steps[steps.count - 1] || !isAtomic && steps.contains(found) { return }
-        if isAstray, !isAtomic, found.isMixture(of: steps) { return }
+        if hasOutOfOrderLoss, !isAtomic, found.isMixture(of: steps) { return }
         let closest = steps.compactMap { found.difference(from: $0) }.last ?? ""
         let mistake: Mistake = isAtomic && found.isMixture(of: steps) ? .notAtomic : .noSync
         throw ConformanceFailure(
@@ -98,7 +99,7 @@ struct CrashCheck {
     }
 
     /// Checks that the store accepts a new batch, and that the batch and the previous content survive reopening.
-    private func goOn(
+    private func checkNextBatch(
         _ backend: inout any StorageBackend, _ context: BackendContext, from found: ReferenceState
     ) throws {
         var expected = found
@@ -131,12 +132,12 @@ struct CrashCheck {
         let cut = state.names < model.names.count ? model.names[state.names] : Int.max
         for event in max(0, state.moment - 14)..<state.moment {
             var fate = ""
-            if state.lost.contains(event) || state.astray.contains(event) { fate = "  << lost" }
+            if state.lost.contains(event) || state.lostOutOfOrder.contains(event) { fate = "  << lost" }
             if let tear = state.torn[event] { fate = "  << only its \(tear)" }
-            if event >= cut, !model.trace.events[event].folders.isEmpty { fate = "  << lost" }
+            if event >= cut, !model.trace.events[event].directories.isEmpty { fate = "  << lost" }
             lines.append("    \(event) \(model.trace.describe(event))\(fate)")
         }
-        let earlier = state.lost.union(state.astray).filter { $0 < state.moment - 14 }.sorted().prefix(5)
+        let earlier = state.lost.union(state.lostOutOfOrder).filter { $0 < state.moment - 14 }.sorted().prefix(5)
         if !earlier.isEmpty {
             lines.append("    also lost: \(earlier.map(model.trace.describe).joined(separator: "; "))")
         }

@@ -10,7 +10,7 @@ struct CrashModel {
     /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
     private let durableFrom: [Int]
     /// For each moment, how many of `names` are durable.
-    private let firmNames: [Int]
+    private let durableNameCounts: [Int]
     /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `shown(at:)`.
     private let progress: [(acknowledged: Int, begun: Int?, shown: Int?)]
 
@@ -21,11 +21,11 @@ struct CrashModel {
         self.trace = trace
         var names: [Int] = []
         var durableFrom = [Int](repeating: .max, count: trace.events.count)
-        var firmNames = [0]
+        var durableNameCounts = [0]
         var progress: [(acknowledged: Int, begun: Int?, shown: Int?)] = [(0, nil, nil)]
         var pending: [Int] = []
         for (index, event) in trace.events.enumerated() {
-            var firm = firmNames[index]
+            var firm = durableNameCounts[index]
             var (acknowledged, begun, shown) = progress[index]
             switch event {
             case .sync(let barrier, let covered):
@@ -43,12 +43,12 @@ struct CrashModel {
                 pending.append(index)
                 if event.file == nil { names.append(index) }
             }
-            firmNames.append(firm)
+            durableNameCounts.append(firm)
             progress.append((acknowledged, begun, shown))
         }
         self.names = names
         self.durableFrom = durableFrom
-        self.firmNames = firmNames
+        self.durableNameCounts = durableNameCounts
         self.progress = progress
     }
 
@@ -65,19 +65,21 @@ struct CrashModel {
             let middle = (low + high) / 2
             if names[middle] < moment { low = middle + 1 } else { high = middle }
         }
-        return min(firmNames[moment], low)...low
+        return min(durableNameCounts[moment], low)...low
     }
 
-    func isFirm(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
+    func isDurable(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
 
     /// Of the first `count` directory entry changes, those that a power cut can undo, grouped by directory.
     func unsyncedNames(_ count: Int, at moment: Int) -> [Set<Int>] {
-        var folders: [DiskObject: Set<Int>] = [:]
-        for index in names[..<count] where !isFirm(index, at: moment) {
+        var directories: [DiskObject: Set<Int>] = [:]
+        for index in names[..<count] where !isDurable(index, at: moment) {
             // A rename belongs to its destination directory.
-            if let folder = trace.events[index].folders.last { folders[folder, default: []].insert(index) }
+            if let directory = trace.events[index].directories.last {
+                directories[directory, default: []].insert(index)
+            }
         }
-        return folders.sorted { $0.key < $1.key }.map(\.value)
+        return directories.sorted { $0.key < $1.key }.map(\.value)
     }
 
     /// Whether the barrier at `index` made anything durable, so that a power cut could undo more without it.
@@ -85,23 +87,23 @@ struct CrashModel {
 
     /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
     /// in an order in which they can be created.
-    /// - Parameter astray: the changes among those that are lost.
+    /// - Parameter lostOutOfOrder: the changes among those that are lost.
     func tree(
-        names count: Int, without astray: Set<Int> = []
-    ) -> (folders: [String], files: [(path: String, file: DiskObject)]) {
+        names count: Int, without lostOutOfOrder: Set<Int> = []
+    ) -> (directories: [String], files: [(path: String, file: DiskObject)]) {
         var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
         // The entries as the process saw them, including those that never reached the disk.
         var meant = entries
         for index in names[..<count] {
-            let isLeft = !astray.contains(index)
+            let isLeft = !lostOutOfOrder.contains(index)
             switch trace.events[index] {
-            case .create(let folder, let name, let object, let isFolder):
-                if isFolder { (entries[object], meant[object]) = ([:], [:]) }
-                meant[folder]?[name] = object
-                if isLeft { entries[folder]?[name] = object }
-            case .link(let folder, let name, let object):
-                meant[folder]?[name] = object
-                if isLeft { entries[folder]?[name] = object }
+            case .create(let directory, let name, let object, let isDirectory):
+                if isDirectory { (entries[object], meant[object]) = ([:], [:]) }
+                meant[directory]?[name] = object
+                if isLeft { entries[directory]?[name] = object }
+            case .link(let directory, let name, let object):
+                meant[directory]?[name] = object
+                if isLeft { entries[directory]?[name] = object }
             case .rename(let from, let name, let to, let newName):
                 let object = meant[from]?.removeValue(forKey: name)
                 meant[to]?[newName] = object
@@ -115,27 +117,27 @@ struct CrashModel {
                 guard isLeft else { continue }
                 entries[one]?[name] = second
                 entries[other]?[otherName] = first
-            case .remove(let folder, let name):
-                meant[folder]?[name] = nil
-                if isLeft { entries[folder]?[name] = nil }
+            case .remove(let directory, let name):
+                meant[directory]?[name] = nil
+                if isLeft { entries[directory]?[name] = nil }
             default: break
             }
         }
-        var folders: [String] = []
+        var directories: [String] = []
         var files: [(path: String, file: DiskObject)] = []
-        var open: [(path: String, folder: DiskObject)] = [("", 0)]
-        while let (path, folder) = open.popLast() {
-            for (name, object) in (entries[folder] ?? [:]).sorted(by: { $0.key < $1.key }) {
+        var open: [(path: String, directory: DiskObject)] = [("", 0)]
+        while let (path, directory) = open.popLast() {
+            for (name, object) in (entries[directory] ?? [:]).sorted(by: { $0.key < $1.key }) {
                 let place = path.isEmpty ? name : "\(path)/\(name)"
                 if entries[object] == nil {
                     files.append((place, object))
                 } else {
-                    folders.append(place)
+                    directories.append(place)
                     open.append((place, object))
                 }
             }
         }
-        return (folders, files)
+        return (directories, files)
     }
 }
 
@@ -153,7 +155,7 @@ struct CrashState {
     var names: Int
     /// The changes among `names` that are lost nevertheless, because their directory was not synced. Some file systems
     /// preserve the order of entry changes only within a directory.
-    var astray: Set<Int> = []
+    var lostOutOfOrder: Set<Int> = []
     var lost: Set<Int> = []
     var torn: [Int: Tear] = [:]
 

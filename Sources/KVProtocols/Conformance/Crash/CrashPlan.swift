@@ -6,7 +6,7 @@ struct CrashPlan {
     private let model: CrashModel
     private let bound: Int
     /// The maximum number of unsynced events per moment that are lost, kept or torn individually.
-    private let eventsAtMost: Int
+    private let maximumEvents: Int
     private let subsets: Int
     private let moments: [Int]
     /// The first event after the kill, if there was one. Earlier directory entry changes may be lost out of order.
@@ -25,7 +25,7 @@ struct CrashPlan {
         // Later moments come first: among equal disk images, they have the strictest requirements.
         moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
         kill = secondLife?.lowerBound ?? 0
-        eventsAtMost = isLong ? 40 : 10
+        maximumEvents = isLong ? 40 : 10
         subsets = isLong ? 8 : 2
         random = SplitMix64(seed: seed)
     }
@@ -66,13 +66,13 @@ struct CrashPlan {
         for event in 0..<moment {
             guard let file = model.trace.events[event].file, files.contains(file) else { continue }
             signature ^= mix(UInt64(event), 3)
-            if !model.isFirm(event, at: moment) { open.append(event) }
+            if !model.isDurable(event, at: moment) { open.append(event) }
         }
         let whole = CrashState(moment: moment, names: names)
         add(whole, signature, isLikely: true)
         for names in model.unsyncedNames(names, at: moment) where names.contains(where: { $0 < kill }) {
             var state = whole
-            state.astray = names
+            state.lostOutOfOrder = names
             add(state, signature, isLikely: true)
         }
         guard !open.isEmpty else { return }
@@ -114,16 +114,16 @@ struct CrashPlan {
     /// Returns all events, or a random sample that includes the newest, which a backend is most likely to have left
     /// unsynced.
     private mutating func chosen(_ events: [Int]) -> [Int] {
-        guard events.count > eventsAtMost else { return events }
+        guard events.count > maximumEvents else { return events }
         var result = Set([events[events.count - 1]])
-        while result.count < eventsAtMost { result.insert(events[random.below(events.count)]) }
+        while result.count < maximumEvents { result.insert(events[random.below(events.count)]) }
         return result.sorted()
     }
 
     private mutating func add(_ state: CrashState, _ signature: UInt64, isLikely: Bool) {
         var signature = signature
         for event in state.lost { signature ^= mix(UInt64(event), 3) }
-        for event in state.astray { signature ^= mix(UInt64(event), 7) }
+        for event in state.lostOutOfOrder { signature ^= mix(UInt64(event), 7) }
         for (event, tear) in state.torn {
             let kind: UInt64 =
                 switch tear {

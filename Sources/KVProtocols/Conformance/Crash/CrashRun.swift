@@ -19,7 +19,7 @@ struct CrashRun {
         }
         var plan = CrashPlan(model, seed: suite.seed, bound: suite.isLong ? 20_000 : 300, isLong: suite.isLong)
         let states = plan.states()
-        let images = try ScratchFolder.inMemory(for: suite)
+        let images = try ScratchDirectory.inMemory(for: suite)
         let check = CrashCheck(suite.factory, suite.options, model, workload)
         for (number, state) in states.enumerated() {
             try check.check(state, in: images.empty("image"))
@@ -31,10 +31,10 @@ struct CrashRun {
     }
 
     private func recorded() throws -> DiskTrace {
-        let scratch = try ScratchFolder(in: suite.temporaryFolder)
-        let folder = try scratch.empty("store")
-        let recorder = try suite.recorder(of: folder)
-        let job = suite.job(.workload, in: folder, isLong: suite.isLong)
+        let scratch = try ScratchDirectory(in: suite.temporaryFolder)
+        let directory = try scratch.empty("store")
+        let recorder = try suite.recorder(of: directory)
+        let job = suite.job(.workload, in: directory, isLong: suite.isLong)
         try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", recorder)
         if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
         return recorder.trace
@@ -43,8 +43,8 @@ struct CrashRun {
 
 extension ConformanceSuite {
     /// Creates a recorder for the changes in an existing directory.
-    func recorder(of folder: String) throws -> DiskRecorder {
-        try DiskRecorder(folder: folder, rebuildable: rebuildableFiles)
+    func recorder(of directory: String) throws -> DiskRecorder {
+        try DiskRecorder(directory: directory, rebuildable: rebuildableFiles)
     }
 }
 
@@ -56,24 +56,24 @@ enum TracedRun {
     static func run(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
     ) throws -> [Mark] {
-        let (marks, end, lastWords) = try watch(worker, job, scratch: scratch, observer)
-        return try WorkerOutcome.check(marks, end, lastWords)
+        let (marks, end, errorOutput) = try watch(worker, job, scratch: scratch, observer)
+        return try WorkerOutcome.check(marks, end, errorOutput)
     }
 
     /// Like `run`, but does not check how the worker exited.
     static func watch(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
-    ) throws -> (marks: [Mark], end: WorkerEnd, lastWords: String) {
+    ) throws -> (marks: [Mark], end: WorkerExit, errorOutput: String) {
         guard let worker else { throw ConformanceSkip("no worker is configured") }
         let observer = Unchecked<any TraceObserver>(observer)
-        let result = Unchecked<(marks: [Mark], end: WorkerEnd, lastWords: String)?>(nil)
+        let result = Unchecked<(marks: [Mark], end: WorkerExit, errorOutput: String)?>(nil)
         // All ptrace calls must come from one thread. A dedicated thread also keeps the worker apart from the caller's
         // child processes.
         try Threads.run([
             {
                 let process = try WorkerProcess(worker, job, scratch: scratch)
                 let end = try Tracer(observer.value).run(process)
-                result.value = (process.saidMarks.compactMap { Mark($0) }, end, process.lastWords)
+                result.value = (process.writtenMarks.compactMap { Mark($0) }, end, process.errorOutput)
             }
         ])
         guard let result = result.value else { throw ConformanceFailure("the worker returned no result") }
@@ -89,7 +89,7 @@ enum TracedRun {
 
 /// Interprets a worker's marks and exit status.
 enum WorkerOutcome {
-    static func check(_ marks: [Mark], _ end: WorkerEnd, _ lastWords: String) throws -> [Mark] {
+    static func check(_ marks: [Mark], _ end: WorkerExit, _ errorOutput: String) throws -> [Mark] {
         for mark in marks {
             if case .failed(let message) = mark { throw ConformanceFailure(message) }
         }
@@ -97,7 +97,7 @@ enum WorkerOutcome {
             let last = marks.last { if case .note = $0 { false } else { true } }
             throw ConformanceFailure(
                 """
-                the backend process did not finish: \(end)\(lastWords); its last report was \
+                the backend process did not finish: \(end)\(errorOutput); its last report was \
                 \"\(last?.text ?? "nothing")\"
                 """)
         }

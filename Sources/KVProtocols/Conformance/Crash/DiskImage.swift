@@ -5,10 +5,10 @@ import Glibc
 struct DiskImage {
     let model: CrashModel
 
-    /// - Parameter folder: an existing, empty directory.
-    func write(_ state: CrashState, to folder: String) throws {
-        let tree = model.tree(names: state.names, without: state.astray)
-        for path in tree.folders where mkdir("\(folder)/\(path)", 0o700) != 0 {
+    /// - Parameter directory: an existing, empty directory.
+    func write(_ state: CrashState, to directory: String) throws {
+        let tree = model.tree(names: state.names, without: state.lostOutOfOrder)
+        for path in tree.directories where mkdir("\(directory)/\(path)", 0o700) != 0 {
             throw DiskImage.failure("a directory", path)
         }
         var changes: [DiskObject: [Int]] = [:]
@@ -16,7 +16,7 @@ struct DiskImage {
             if let file = model.trace.events[event].file { changes[file, default: []].append(event) }
         }
         for (path, file) in tree.files {
-            let descriptor = open("\(folder)/\(path)", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+            let descriptor = open("\(directory)/\(path)", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
             guard descriptor >= 0 else { throw DiskImage.failure("a file", path) }
             defer { close(descriptor) }
             for event in changes[file] ?? [] {

@@ -35,7 +35,7 @@ final class KillObserver: TraceObserver {
         hasKilled = true
         isComplete = changing.isEmpty
         recorder.ignoresSyncs = true
-        return isWrite ? .killBehind : .kill
+        return isWrite ? .killAfterCall : .kill
     }
 
     func didLeave(_ call: SystemCall, result: Int64) {

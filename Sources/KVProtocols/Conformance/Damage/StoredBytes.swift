@@ -3,13 +3,13 @@ public import KVProtocols
 
 /// Corrupts stored values by editing a backend's files directly. The files must contain the value unencoded.
 public enum StoredBytes {
-    /// Flips one bit in the middle of every occurrence of `value` in the files below `folder`. It changes all
+    /// Flips one bit in the middle of every occurrence of `value` in the files below `directory`. It changes all
     /// occurrences because a backend may keep older copies of a page. This is the suite's default way to corrupt a
     /// record.
     /// - Throws: `ConformanceSkip` if the value does not occur, for example because the backend compresses it.
     @Sendable
-    public static func flipBit(_ folder: String, _ key: Key, _ value: [UInt8]) throws {
-        let places = find(value, below: folder)
+    public static func flipBit(_ directory: String, _ key: Key, _ value: [UInt8]) throws {
+        let places = find(value, below: directory)
         guard !places.isEmpty else { throw notFound }
         for (file, offset) in places {
             try write([value[value.count / 2] ^ 0x10], to: file, at: offset + value.count / 2)
@@ -18,9 +18,9 @@ public enum StoredBytes {
 
     /// Swaps two stored values of the same length.
     /// - Throws: `ConformanceSkip` if either value is not found.
-    static func swap(_ folder: String, _ first: [UInt8], _ second: [UInt8]) throws {
+    static func swap(_ directory: String, _ first: [UInt8], _ second: [UInt8]) throws {
         precondition(first.count == second.count)
-        let (firsts, seconds) = (find(first, below: folder), find(second, below: folder))
+        let (firsts, seconds) = (find(first, below: directory), find(second, below: directory))
         guard !firsts.isEmpty, !seconds.isEmpty else { throw notFound }
         for (file, offset) in firsts { try write(second, to: file, at: offset) }
         for (file, offset) in seconds { try write(first, to: file, at: offset) }
@@ -30,10 +30,10 @@ public enum StoredBytes {
         ConformanceSkip("the backend's files do not contain the value verbatim (it is compressed, split or encrypted)")
     }
 
-    private static func find(_ value: [UInt8], below folder: String) -> [(file: String, offset: Int)] {
+    private static func find(_ value: [UInt8], below directory: String) -> [(file: String, offset: Int)] {
         guard let first = value.first else { return [] }
         var result: [(file: String, offset: Int)] = []
-        for file in FileTree.files(below: folder) {
+        for file in FileTree.files(below: directory) {
             let content = FileTree.content(file)
             content.withUnsafeBytes { bytes in
                 guard let base = bytes.baseAddress else { return }

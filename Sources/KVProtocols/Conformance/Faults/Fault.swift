@@ -49,7 +49,7 @@ struct FaultPoint {
 
     /// A key that groups similar calls, to distinguish rare calls from frequent ones. It consists of the system call,
     /// the directory and the suffix of the file name.
-    var likeness: String {
+    var similarityKey: String {
         let parts = what.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last ?? ""
         let end = name.lastIndex { $0 == "-" || $0 == "." }.map { name[$0...] } ?? ""
@@ -60,7 +60,7 @@ struct FaultPoint {
     static func some(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
         guard points.count > bound else { return points }
         var random = SplitMix64(seed: seed)
-        var groups = Dictionary(grouping: points, by: \.likeness).sorted {
+        var groups = Dictionary(grouping: points, by: \.similarityKey).sorted {
             ($0.value.count, $0.key) < ($1.value.count, $1.key)
         }.map(\.value)
         var result: [FaultPoint] = []
@@ -83,9 +83,9 @@ final class FaultObserver: TraceObserver {
     private(set) var points: [FaultPoint] = []
     /// Maps each sync's number to the index of its event in the trace.
     private(set) var syncEvents: [Int: Int] = [:]
-    private(set) var struck: FaultPoint?
+    private(set) var injected: FaultPoint?
     private var open: [pid_t: Int] = [:]
-    private var isStriking = false
+    private var isInjecting = false
 
     init(_ recorder: DiskRecorder, _ kind: FaultKind, target: Int?) {
         self.recorder = recorder
@@ -95,17 +95,17 @@ final class FaultObserver: TraceObserver {
 
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
-        guard isConcerned(call), let phase else { return .none }
+        guard isAffected(call), let phase else { return .none }
         let point = FaultPoint(number: points.count, phase: phase, what: "\(call.kind)\(file(call))")
         if kind == .failedSync { open[call.thread] = points.count }
         points.append(point)
-        if isStriking { return .fail(kind.code) }
+        if isInjecting { return .fail(kind.code) }
         guard point.number == target else { return .none }
-        struck = point
+        injected = point
         // The data of a failed synchronous write is visible but not on disk, as when the device fails after the kernel
         // has copied it.
-        if kind == .failedSync, recorder.isSync(call) == true { return .failBehind(kind.code) }
-        isStriking = kind == .full || kind == .cutShort
+        if kind == .failedSync, recorder.isSync(call) == true { return .failAfterCall(kind.code) }
+        isInjecting = kind == .full || kind == .cutShort
         if kind == .cutShort, call.kind == .write || call.kind == .pwrite, call.integer(2) > 1 {
             return .shorten(call.integer(2) / 2)
         }
@@ -117,9 +117,9 @@ final class FaultObserver: TraceObserver {
         // A synchronous write produces two events, and the sync is the second.
         if let point = open.removeValue(forKey: call.thread), !new.isEmpty { syncEvents[point] = new.endIndex - 1 }
         // Once the backend has given up or succeeded, the disk has space again.
-        if isStriking, case .mark(let mark)? = new.last {
+        if isInjecting, case .mark(let mark)? = new.last {
             switch mark {
-            case .refused, .acknowledged, .opened, .closed, .read: isStriking = false
+            case .refused, .acknowledged, .opened, .closed, .read: isInjecting = false
             default: break
             }
         }
@@ -139,10 +139,10 @@ final class FaultObserver: TraceObserver {
         return nil
     }
 
-    /// The file that a call affects. `FaultPoint.likeness` drops the parts that differ between records, so that
+    /// The file that a call affects. `FaultPoint.similarityKey` drops the parts that differ between records, so that
     /// frequent kinds of calls are failed less often than rare ones.
     private func file(_ call: SystemCall) -> String {
-        let place: (folder: DiskObject, name: String)?
+        let place: (directory: DiskObject, name: String)?
         switch call.kind {
         case .open, .creat, .rename, .mkdir, .link, .unlink, .rmdir, .setxattr: place = recorder.place(call, path: 0)
         case .openat, .openat2, .renameat, .renameat2, .mkdirat, .linkat, .unlinkat:
@@ -150,12 +150,12 @@ final class FaultObserver: TraceObserver {
         default: return recorder.object(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" } ?? ""
         }
         guard let place else { return "" }
-        return " \(recorder.path(place.folder, place.name))"
+        return " \(recorder.path(place.directory, place.name))"
     }
 
-    private func isConcerned(_ call: SystemCall) -> Bool {
+    private func isAffected(_ call: SystemCall) -> Bool {
         // After a short write, every call that needs space fails.
-        let kind = kind == .fullOnce || kind == .cutShort && isStriking ? .full : kind
+        let kind = kind == .fullOnce || kind == .cutShort && isInjecting ? .full : kind
         switch (kind, call.kind) {
         case (.full, .write), (.full, .pwrite), (.full, .writev), (.full, .pwritev), (.full, .pwritev2),
             (.full, .fsetxattr), (.full, .fallocate), (.cutShort, .write), (.cutShort, .pwrite):
@@ -164,28 +164,29 @@ final class FaultObserver: TraceObserver {
             return recorder.object(call, 0) != nil && call.integer(1) > 0
         case (.full, .open), (.full, .openat), (.full, .creat): return isCreation(call)
         case (.full, .mkdir), (.full, .rename), (.full, .link), (.full, .setxattr):
-            return recorder.isBelowFolder(call, path: 0)
+            return recorder.isBelowDirectory(call, path: 0)
         case (.full, .mkdirat), (.full, .renameat), (.full, .renameat2), (.full, .linkat):
-            return recorder.isBelowFolder(call, path: 1, from: 0)
+            return recorder.isBelowDirectory(call, path: 1, from: 0)
         // `sync()` cannot return an error.
         case (.failedSync, let name) where name != .sync: return recorder.isSync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):
             return recorder.object(call, 0) != nil
-        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isBelowFolder(call, path: 0)
-        case (.failedRemoval, .unlinkat): return recorder.isBelowFolder(call, path: 1, from: 0)
-        case (.descriptors, .open), (.descriptors, .creat): return recorder.isBelowFolder(call, path: 0)
+        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isBelowDirectory(call, path: 0)
+        case (.failedRemoval, .unlinkat): return recorder.isBelowDirectory(call, path: 1, from: 0)
+        case (.descriptors, .open), (.descriptors, .creat): return recorder.isBelowDirectory(call, path: 0)
         case (.descriptors, .openat), (.descriptors, .openat2):
-            return recorder.isBelowFolder(call, path: 1, from: 0)
+            return recorder.isBelowDirectory(call, path: 1, from: 0)
         default: return false
         }
     }
 
     private func isCreation(_ call: SystemCall) -> Bool {
-        let hasFolder = call.kind == .openat
-        let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasFolder ? 2 : 1)
-        guard flags & O_CREAT != 0, let place = recorder.place(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil)
+        let hasDirectory = call.kind == .openat
+        let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasDirectory ? 2 : 1)
+        guard flags & O_CREAT != 0,
+            let place = recorder.place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
         else { return false }
-        return !recorder.hasEntry(place.folder, place.name)
+        return !recorder.hasEntry(place.directory, place.name)
     }
 }

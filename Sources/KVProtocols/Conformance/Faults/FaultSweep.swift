@@ -6,13 +6,13 @@ struct FaultSweep {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
     private let kind: FaultKind
-    private let scratch: ScratchFolder
+    private let scratch: ScratchDirectory
 
     init(_ store: ConformanceStore, _ kind: FaultKind) throws {
         self.store = store
         suite = store.suite
         self.kind = kind
-        scratch = try ScratchFolder.inMemory(for: suite)
+        scratch = try ScratchDirectory.inMemory(for: suite)
     }
 
     func run() throws {
@@ -22,12 +22,12 @@ struct FaultSweep {
         let (observer, _) = try play(target: nil)
         let targets = chosen(observer)
         guard !targets.isEmpty else { throw ConformanceSkip("the backend makes no call that this fault applies to") }
-        var struck = 0
+        var injected = 0
         for (number, target) in targets.enumerated() {
-            if try judge(target) { struck += 1 }
+            if try judge(target) { injected += 1 }
             if number % 10 == 9 { suite.progress("\(number + 1) of \(targets.count) faults (\(kind.rawValue))") }
         }
-        guard struck > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
+        guard injected > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
     }
 
     /// The calls to fail: all if they are within the limit, and otherwise a sample from each group of similar calls.
@@ -43,14 +43,14 @@ struct FaultSweep {
     }
 
     private func play(target: Int?) throws -> (FaultObserver, [Mark]) {
-        let folder = try scratch.empty("store")
-        let observer = FaultObserver(try suite.recorder(of: folder), kind, target: target)
+        let directory = try scratch.empty("store")
+        let observer = FaultObserver(try suite.recorder(of: directory), kind, target: target)
         do {
             let marks = try TracedRun.run(
-                suite.worker, suite.job(.faults, in: folder), scratch: "\(scratch.path)/worker", observer)
+                suite.worker, suite.job(.faults, in: directory), scratch: "\(scratch.path)/worker", observer)
             return (observer, marks)
         } catch let failure as ConformanceFailure {
-            throw ConformanceFailure(describe(observer.struck) + failure.message)
+            throw ConformanceFailure(describe(observer.injected) + failure.message)
         }
     }
 
@@ -64,25 +64,25 @@ struct FaultSweep {
     private func judge(_ target: FaultPoint) throws -> Bool {
         let (observer, marks) = try play(target: target.number)
         // The backend's threads may run in a different order this time.
-        guard let struck = observer.struck else { return false }
+        guard let injected = observer.injected else { return false }
         store.figures.faults += 1
-        guard case .begin(let batch) = struck.phase else { return true }
-        let answer = marks.drop { $0 != .begin(batch) }.first {
+        guard case .begin(let batch) = injected.phase else { return true }
+        let response = marks.drop { $0 != .begin(batch) }.first {
             switch $0 {
             case .acknowledged(batch), .refused(batch, _): true
             default: false
             }
         }
         let note = marks.compactMap { if case .note(let text) = $0 { text } else { nil } }.first ?? ""
-        switch answer {
+        switch response {
         case .refused(_, let code):
             guard kind.allowedCodes.contains(code) else {
                 throw ConformanceFailure(
-                    describe(struck)
+                    describe(injected)
                         + "expected the error \(kind.allowedCodes.joined(separator: " or ")), found \(note)")
             }
         case .acknowledged where kind == .failedSync:
-            throw ConformanceFailure(describe(struck) + "the batch was acknowledged although one of its syncs failed")
+            throw ConformanceFailure(describe(injected) + "the batch was acknowledged although one of its syncs failed")
         default: break
         }
         return true

@@ -52,21 +52,21 @@ struct HeldSyncs {
     }
 
     func run() throws {
-        let scratch = try ScratchFolder(in: suite.temporaryFolder)
-        let folder = try scratch.empty("store")
-        let observer = HoldObserver(try suite.recorder(of: folder))
-        let (marks, end, lastWords) = try TracedRun.watch(
-            suite.worker, suite.job(.readers, in: folder), scratch: "\(scratch.path)/worker", observer)
-        guard !observer.holds || !end.hasTakenTooLong else {
+        let scratch = try ScratchDirectory(in: suite.temporaryFolder)
+        let directory = try scratch.empty("store")
+        let observer = HoldObserver(try suite.recorder(of: directory))
+        let (marks, end, errorOutput) = try TracedRun.watch(
+            suite.worker, suite.job(.readers, in: directory), scratch: "\(scratch.path)/worker", observer)
+        guard !observer.holds || !end.timedOut else {
             throw ConformanceFailure(
                 Mistake.readsWait.explaining(
                     """
                     a read waits for the disk: while \(observer.last) of a batch was blocked, no round of reads \
-                    completed within \(WorkerJob.Kind.readers.secondsAtMost) s (if the machine was stalled, rerun \
+                    completed within \(WorkerJob.Kind.readers.timeoutSeconds) s (if the machine was stalled, rerun \
                     the case)
                     """))
         }
-        _ = try WorkerOutcome.check(marks, end, lastWords)
+        _ = try WorkerOutcome.check(marks, end, errorOutput)
         guard observer.count > 0 else { throw ConformanceSkip("no sync of a batch was seen") }
     }
 }

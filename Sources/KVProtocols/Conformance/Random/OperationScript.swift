@@ -24,7 +24,7 @@ public struct OperationScript: Hashable, Sendable {
     ///   - count: the number of steps.
     ///   - keyCount: the number of keys. Fewer keys cause more overwrites.
     public static func random(seed: UInt64, steps count: Int, keyCount: Int = 12) -> OperationScript {
-        var maker = ScriptMaker(seed: seed, keyCount: keyCount)
+        var maker = ScriptGenerator(seed: seed, keyCount: keyCount)
         return OperationScript((0..<count).map { _ in maker.nextStep() })
     }
 
@@ -110,7 +110,7 @@ public struct OperationScript: Hashable, Sendable {
 }
 
 /// Generates random steps.
-private struct ScriptMaker {
+private struct ScriptGenerator {
     private var random: SplitMix64
     private var sequence: UInt64 = 0
     private let keys: [Key]

@@ -10,7 +10,7 @@ enum DiskChange {
     case zero(DiskObject, offset: Int, count: Int, extends: Bool)
     /// `nil` removes the extended attribute.
     case attribute(DiskObject, name: String, bytes: [UInt8]?)
-    case create(in: DiskObject, name: String, DiskObject, isFolder: Bool)
+    case create(in: DiskObject, name: String, DiskObject, isDirectory: Bool)
     case link(in: DiskObject, name: String, DiskObject)
     case rename(from: DiskObject, name: String, to: DiskObject, newName: String)
     /// Swaps the names of two files or directories.
@@ -29,9 +29,9 @@ enum DiskChange {
     }
 
     /// The directories whose entries the change affects.
-    var folders: [DiskObject] {
+    var directories: [DiskObject] {
         switch self {
-        case .create(let folder, _, _, _), .link(let folder, _, _), .remove(let folder, _): [folder]
+        case .create(let directory, _, _, _), .link(let directory, _, _), .remove(let directory, _): [directory]
         case .rename(let from, _, let to, _), .exchange(let from, _, let to, _): from == to ? [from] : [from, to]
         default: []
         }
@@ -43,7 +43,7 @@ enum DiskBarrier {
     /// A file's content and length, and its extended attributes if `attributes` is set.
     case file(DiskObject, attributes: Bool)
     /// The entries of a directory.
-    case folder(DiskObject)
+    case directory(DiskObject)
     case everything
     /// One synchronous write, as with `O_DSYNC`.
     case event(Int)
@@ -53,7 +53,7 @@ enum DiskBarrier {
         switch self {
         case .everything: true
         case .event(let event): event == index
-        case .folder(let folder): change.folders.contains(folder)
+        case .directory(let directory): change.directories.contains(directory)
         case .file(let file, let attributes):
             if case .attribute = change, !attributes { false } else { change.file == file }
         }
@@ -77,17 +77,17 @@ struct DiskTrace {
         case .resize(let file, let length): "set length \(length) of \(path(file))"
         case .zero(let file, let offset, let count, _): "zero \(count) bytes at \(offset) of \(path(file))"
         case .attribute(let file, let name, let bytes): "\(bytes == nil ? "remove" : "set") \(name) of \(path(file))"
-        case .create(let folder, let name, _, let isFolder):
-            "create \(isFolder ? "directory " : "")\(path(folder))/\(name)"
-        case .link(let folder, let name, let file): "link \(path(folder))/\(name) to \(path(file))"
+        case .create(let directory, let name, _, let isDirectory):
+            "create \(isDirectory ? "directory " : "")\(path(directory))/\(name)"
+        case .link(let directory, let name, let file): "link \(path(directory))/\(name) to \(path(file))"
         case .rename(let from, let name, let to, let newName): "rename \(path(from))/\(name) to \(path(to))/\(newName)"
         case .exchange(let one, let name, let other, let otherName):
             "exchange \(path(one))/\(name) with \(path(other))/\(otherName)"
-        case .remove(let folder, let name): "remove \(path(folder))/\(name)"
+        case .remove(let directory, let name): "remove \(path(directory))/\(name)"
         case .mark(let mark): "-- \(mark.text.prefix(60))"
         case .sync(.everything, _): "sync everything"
         case .sync(.event(let event), _): "sync of event \(event)"
-        case .sync(.folder(let folder), _): "fsync directory \(path(folder))"
+        case .sync(.directory(let directory), _): "fsync directory \(path(directory))"
         case .sync(.file(let file, let attributes), _): "\(attributes ? "fsync" : "fdatasync") \(path(file))"
         }
     }

@@ -101,8 +101,8 @@ extension DiskRecorder {
         if call.kind == .sync { return appendSync(.everything, call) }
         guard let object = object(call, 0) else { return }
         if call.kind == .syncfs { return appendSync(.everything, call) }
-        let isFolder = isFolder(object)
-        appendSync(isFolder ? .folder(object) : .file(object, attributes: call.kind == .fsync), call)
+        let isDirectory = isDirectory(object)
+        appendSync(isDirectory ? .directory(object) : .file(object, attributes: call.kind == .fsync), call)
     }
 
     /// Returns `nil` if the call syncs nothing in the store's directory, `true` for a synchronous write, and `false`
@@ -123,7 +123,7 @@ extension DiskRecorder {
     // MARK: Directory entries
 
     private func recordOpen(_ call: SystemCall, _ descriptor: Int32) {
-        let hasFolder = call.kind == .openat || call.kind == .openat2
+        let hasDirectory = call.kind == .openat || call.kind == .openat2
         let flags: Int32 =
             switch call.kind {
             case .creat: O_CREAT | O_TRUNC | O_WRONLY
@@ -133,28 +133,28 @@ extension DiskRecorder {
                 Int32(truncatingIfNeeded: Tracee(thread: call.thread).number(at: call.arguments[2]))
             }
         guard flags & (O_CREAT | O_TRUNC | Int32(KV_O_TMPFILE)) != 0,
-            let place = place(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil)
+            let place = place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
         else { return }
         if flags & Int32(KV_O_TMPFILE) != 0 { return gap("unnamed files cannot be traced") }
         let path = Tracee(thread: call.thread).path(of: descriptor)
-        guard hasEntry(place.folder, place.name) else {
-            if flags & O_CREAT != 0 { appendNew(place.folder, place.name, isFolder: false, at: path) }
+        guard hasEntry(place.directory, place.name) else {
+            if flags & O_CREAT != 0 { appendNew(place.directory, place.name, isDirectory: false, at: path) }
             return
         }
-        if flags & O_TRUNC != 0, let file = existing(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil) {
+        if flags & O_TRUNC != 0, let file = existing(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) {
             append(.resize(file, length: 0))
         }
     }
 
     private func recordName(_ call: SystemCall) {
-        let hasFolders = call.kind != .rename && call.kind != .link
-        let from = place(call, path: hasFolders ? 1 : 0, from: hasFolders ? 0 : nil)
-        let to = place(call, path: hasFolders ? 3 : 1, from: hasFolders ? 2 : nil)
+        let hasDirectories = call.kind != .rename && call.kind != .link
+        let from = place(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil)
+        let to = place(call, path: hasDirectories ? 3 : 1, from: hasDirectories ? 2 : nil)
         if from == nil, to == nil { return }
         guard let from, let to else { return gap("a file was moved into or out of the data directory") }
         if call.kind == .renameat2, call.integer(4) & Int(KV_RENAME_EXCHANGE) != 0 { return appendExchange(from, to) }
         if call.kind == .link || call.kind == .linkat {
-            guard let object = existing(call, path: hasFolders ? 1 : 0, from: hasFolders ? 0 : nil) else {
+            guard let object = existing(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil) else {
                 return gap("a link to an unknown file cannot be traced")
             }
             return appendLink(to, to: object)
@@ -163,18 +163,18 @@ extension DiskRecorder {
     }
 
     private func recordEntry(_ call: SystemCall) {
-        let hasFolder = call.kind == .unlinkat || call.kind == .mkdirat
+        let hasDirectory = call.kind == .unlinkat || call.kind == .mkdirat
         if call.kind == .symlink || call.kind == .symlinkat {
             let place = call.kind == .symlink ? place(call, path: 1) : place(call, path: 2, from: 1)
             if place != nil { gap("symbolic links cannot be traced") }
             return
         }
-        guard let place = place(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil) else { return }
+        guard let place = place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) else { return }
         guard call.kind == .mkdir || call.kind == .mkdirat else { return appendRemoval(place) }
         let tracee = Tracee(thread: call.thread)
         let path = tracee.path(
-            tracee.text(at: call.arguments[hasFolder ? 1 : 0]), from: hasFolder ? call.descriptor(0) : AT_FDCWD)
-        appendNew(place.folder, place.name, isFolder: true, at: path)
+            tracee.text(at: call.arguments[hasDirectory ? 1 : 0]), from: hasDirectory ? call.descriptor(0) : AT_FDCWD)
+        appendNew(place.directory, place.name, isDirectory: true, at: path)
     }
 
     // MARK: Other calls

@@ -18,10 +18,10 @@ final class DiskRecorder: TraceObserver {
     private var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
     private var started: [pid_t: Int] = [:]
 
-    init(folder: String, rebuildable: [String]) throws {
+    init(directory: String, rebuildable: [String]) throws {
         self.rebuildable = rebuildable
-        guard let identity = DiskRecorder.identity(folder) else {
-            throw ConformanceFailure("cannot read the directory \(folder)")
+        guard let identity = DiskRecorder.identity(directory) else {
+            throw ConformanceFailure("cannot read the directory \(directory)")
         }
         objects[identity] = 0
     }
@@ -46,7 +46,7 @@ final class DiskRecorder: TraceObserver {
 
     /// Splits a path argument into its parent directory and its last component. Returns `nil` if the parent is not the
     /// store's directory or one below it.
-    func place(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (folder: DiskObject, name: String)? {
+    func place(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (directory: DiskObject, name: String)? {
         let tracee = Tracee(thread: call.thread)
         var path = tracee.text(at: call.arguments[index])
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
@@ -60,15 +60,15 @@ final class DiskRecorder: TraceObserver {
 
     /// The existing object that a path argument refers to.
     func existing(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObject? {
-        place(call, path: index, from: base).flatMap { entries[$0.folder]?[$0.name] }
+        place(call, path: index, from: base).flatMap { entries[$0.directory]?[$0.name] }
     }
 
-    func isBelowFolder(_ call: SystemCall, path index: Int, from base: Int? = nil) -> Bool {
+    func isBelowDirectory(_ call: SystemCall, path index: Int, from base: Int? = nil) -> Bool {
         place(call, path: index, from: base) != nil
     }
 
-    func path(_ folder: DiskObject, _ name: String) -> String {
-        folder == 0 ? name : "\(trace.paths[folder] ?? "?")/\(name)"
+    func path(_ directory: DiskObject, _ name: String) -> String {
+        directory == 0 ? name : "\(trace.paths[directory] ?? "?")/\(name)"
     }
 
     // MARK: Recording changes
@@ -85,48 +85,48 @@ final class DiskRecorder: TraceObserver {
     }
 
     /// Records the creation of a file or directory.
-    func appendNew(_ folder: DiskObject, _ name: String, isFolder: Bool, at path: String) {
-        guard let identity = DiskRecorder.identity(path, followingLinks: !isFolder) else {
+    func appendNew(_ directory: DiskObject, _ name: String, isDirectory: Bool, at path: String) {
+        guard let identity = DiskRecorder.identity(path, followingLinks: !isDirectory) else {
             return gap("a new file disappeared before it could be inspected")
         }
         let object = trace.paths.count
         objects[identity] = object
-        trace.paths[object] = self.path(folder, name)
-        if isFolder { entries[object] = [:] }
-        entries[folder]?[name] = object
-        append(.create(in: folder, name: name, object, isFolder: isFolder))
+        trace.paths[object] = self.path(directory, name)
+        if isDirectory { entries[object] = [:] }
+        entries[directory]?[name] = object
+        append(.create(in: directory, name: name, object, isDirectory: isDirectory))
     }
 
-    func isFolder(_ object: DiskObject) -> Bool { entries[object] != nil }
+    func isDirectory(_ object: DiskObject) -> Bool { entries[object] != nil }
 
-    func hasEntry(_ folder: DiskObject, _ name: String) -> Bool { entries[folder]?[name] != nil }
+    func hasEntry(_ directory: DiskObject, _ name: String) -> Bool { entries[directory]?[name] != nil }
 
-    func appendRename(_ from: (folder: DiskObject, name: String), _ to: (folder: DiskObject, name: String)) {
-        let object = entries[from.folder]?.removeValue(forKey: from.name)
-        entries[to.folder]?[to.name] = object
-        if let object { trace.paths[object] = path(to.folder, to.name) }
-        append(.rename(from: from.folder, name: from.name, to: to.folder, newName: to.name))
+    func appendRename(_ from: (directory: DiskObject, name: String), _ to: (directory: DiskObject, name: String)) {
+        let object = entries[from.directory]?.removeValue(forKey: from.name)
+        entries[to.directory]?[to.name] = object
+        if let object { trace.paths[object] = path(to.directory, to.name) }
+        append(.rename(from: from.directory, name: from.name, to: to.directory, newName: to.name))
     }
 
-    func appendExchange(_ one: (folder: DiskObject, name: String), _ other: (folder: DiskObject, name: String)) {
-        guard let first = entries[one.folder]?[one.name], let second = entries[other.folder]?[other.name] else {
+    func appendExchange(_ one: (directory: DiskObject, name: String), _ other: (directory: DiskObject, name: String)) {
+        guard let first = entries[one.directory]?[one.name], let second = entries[other.directory]?[other.name] else {
             return gap("an exchange with an unknown file cannot be traced")
         }
-        entries[one.folder]?[one.name] = second
-        entries[other.folder]?[other.name] = first
-        trace.paths[first] = path(other.folder, other.name)
-        trace.paths[second] = path(one.folder, one.name)
-        append(.exchange(in: one.folder, name: one.name, with: other.folder, otherName: other.name))
+        entries[one.directory]?[one.name] = second
+        entries[other.directory]?[other.name] = first
+        trace.paths[first] = path(other.directory, other.name)
+        trace.paths[second] = path(one.directory, one.name)
+        append(.exchange(in: one.directory, name: one.name, with: other.directory, otherName: other.name))
     }
 
-    func appendRemoval(_ place: (folder: DiskObject, name: String)) {
-        entries[place.folder]?[place.name] = nil
-        append(.remove(in: place.folder, name: place.name))
+    func appendRemoval(_ place: (directory: DiskObject, name: String)) {
+        entries[place.directory]?[place.name] = nil
+        append(.remove(in: place.directory, name: place.name))
     }
 
-    func appendLink(_ place: (folder: DiskObject, name: String), to object: DiskObject) {
-        entries[place.folder]?[place.name] = object
-        append(.link(in: place.folder, name: place.name, object))
+    func appendLink(_ place: (directory: DiskObject, name: String), to object: DiskObject) {
+        entries[place.directory]?[place.name] = object
+        append(.link(in: place.directory, name: place.name, object))
     }
 
     /// Records a file whose bytes change without a system call.

@@ -32,11 +32,11 @@ enum Intervention: Equatable {
     /// The call is skipped, and returns this `errno`.
     case fail(Int32)
     /// The call is executed, but returns this `errno`.
-    case failBehind(Int32)
+    case failAfterCall(Int32)
     /// The call writes at most this number of bytes.
     case shorten(Int)
-    /// The process is killed before the call (`kill`), or right after it (`killBehind`).
-    case kill, killBehind
+    /// The process is killed before the call (`kill`), or right after it (`killAfterCall`).
+    case kill, killAfterCall
     /// The thread is paused until `TraceObserver.holds` is `false`.
     case hold
 }

@@ -12,9 +12,9 @@ final class Tracer {
 
     init(_ observer: any TraceObserver) { self.observer = observer }
 
-    /// Traces the worker from its first instruction after `WorkerProcess.letGo` until it exits.
+    /// Traces the worker from its first instruction after `WorkerProcess.startJob` until it exits.
     /// - Throws: `ConformanceSkip` if the system does not permit tracing.
-    func run(_ worker: WorkerProcess) throws -> WorkerEnd {
+    func run(_ worker: WorkerProcess) throws -> WorkerExit {
         process = worker.process
         let code = kv_trace_seize(process)
         guard code == 0 else {
@@ -39,7 +39,7 @@ final class Tracer {
             }
             if status & 0x7F != 0x7F {
                 calls[thread] = nil
-                if thread == worker.process { return WorkerEnd(status: status) }
+                if thread == worker.process { return WorkerExit(status: status) }
                 continue
             }
             try handleStop(thread, status)
@@ -50,7 +50,7 @@ final class Tracer {
             // Start the worker only after its first stop, so that no call is missed.
             if isWaiting {
                 isWaiting = false
-                worker.letGo()
+                worker.startJob()
             }
         }
     }
@@ -90,7 +90,7 @@ final class Tracer {
             let call = SystemCall(thread: thread, kind: kind, arguments: [a, b, c, d, e, f])
             let intervention = observer.willEnter(call)
             switch intervention {
-            case .none, .failBehind, .killBehind, .hold: break
+            case .none, .failAfterCall, .killAfterCall, .hold: break
             case .kill: kill(process, SIGKILL)
             case .fail: check(kv_trace_skip(thread))
             case .shorten(let count): check(kv_trace_set_count(thread, UInt64(count)))
@@ -100,13 +100,13 @@ final class Tracer {
         } else if stop.operation == 2, let (call, intervention) = calls.removeValue(forKey: thread) {
             var result = stop.result
             switch intervention {
-            case .fail(let code), .failBehind(let code):
+            case .fail(let code), .failAfterCall(let code):
                 result = -Int64(code)
                 check(kv_trace_set_result(thread, result))
             default: break
             }
             observer.didLeave(call, result: result)
-            if intervention == .killBehind { kill(process, SIGKILL) }
+            if intervention == .killAfterCall { kill(process, SIGKILL) }
         }
         return .none
     }

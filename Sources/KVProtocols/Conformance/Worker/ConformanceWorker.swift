@@ -12,7 +12,7 @@ public struct ConformanceWorker: Sendable {
     /// The arguments that precede the worker's own.
     public let arguments: [String]
     /// The time in which the process must reach `runIfAsked`, in seconds.
-    package var secondsToBegin: Int32 = 30
+    package var startTimeoutSeconds: Int32 = 30
 
     public init(executable: String, arguments: [String] = []) {
         self.executable = executable
@@ -50,7 +50,7 @@ public struct ConformanceWorker: Sendable {
         sigemptyset(&unblocked)
         sigaddset(&unblocked, SIGALRM)
         pthread_sigmask(SIG_UNBLOCK, &unblocked, nil)
-        alarm(job.kind.secondsAtMost)
+        alarm(job.kind.timeoutSeconds)
         // Wait until the tracer is attached.
         var byte: UInt8 = 1
         guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else {
@@ -59,7 +59,7 @@ public struct ConformanceWorker: Sendable {
         do {
             switch job.kind {
             case .workload: try WorkloadRun(job: job, factory: factory).run()
-            case .secondLife: try SecondLifeRun(job: job, factory: factory).run()
+            case .secondLife: try RestartRun(job: job, factory: factory).run()
             case .readers: try ReaderRun(job: job, factory: factory).run()
             case .faults: try FaultRun(job, factory).run()
             case .inspection: try InspectionRun(job: job, factory: factory).run()

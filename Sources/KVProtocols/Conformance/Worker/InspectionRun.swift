@@ -20,18 +20,18 @@ struct InspectionRun {
             return Mark.note("rejected: \(error.code.rawValue)").write()
         }
         var found: [Key: Record?] = [:]
-        var damaged = 0
+        var corrupt = 0
         for key in workload.keys {
             do {
                 found[key] = .some(try backend.read(key.partition, key))
             } catch {
-                damaged += 1
+                corrupt += 1
             }
         }
-        try compareScans(backend, found, &damaged)
+        try compareScans(backend, found, &corrupt)
         try compare(found, workload)
         try backend.close()
-        Mark.note(damaged == 0 ? "intact" : "\(damaged) errors").write()
+        Mark.note(corrupt == 0 ? "intact" : "\(corrupt) errors").write()
     }
 
     /// Checks that the readable records match a single point in the history: the end, or an earlier point if a log lost
@@ -56,7 +56,7 @@ struct InspectionRun {
     }
 
     private func compareScans(
-        _ backend: any StorageBackend, _ found: [Key: Record?], _ damaged: inout Int
+        _ backend: any StorageBackend, _ found: [Key: Record?], _ corrupt: inout Int
     ) throws {
         for number in 0..<ConformanceSuite.partitions {
             var request = ScanRequest(partition: PartitionID(UInt16(number)), limit: 50)
@@ -65,12 +65,12 @@ struct InspectionRun {
                 do {
                     page = try backend.scan(request)
                 } catch {
-                    damaged += 1
+                    corrupt += 1
                     break
                 }
                 for entry in page.entries {
                     guard let record = entry.record else {
-                        damaged += 1
+                        corrupt += 1
                         continue
                     }
                     guard record.isIntact(for: entry.key), found[entry.key].map({ $0 == record }) ?? true else {

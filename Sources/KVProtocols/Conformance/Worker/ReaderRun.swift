@@ -51,14 +51,14 @@ struct ReaderRun {
     /// Restarts the alarm, which terminates the process if this round blocks on the disk. The total time depends on the
     /// machine, so its limit only detects batches that never finish.
     private static func beginRound(after duration: Duration) throws {
-        guard duration < .seconds(Int64(WorkerJob.Kind.workload.secondsAtMost)) else {
+        guard duration < .seconds(Int64(WorkerJob.Kind.workload.timeoutSeconds)) else {
             throw ConformanceFailure(
                 """
                 the batches took more than \(duration.components.seconds) s although concurrent reads made \
                 progress: the backend or the machine is stalled
                 """)
         }
-        alarm(WorkerJob.Kind.readers.secondsAtMost)
+        alarm(WorkerJob.Kind.readers.timeoutSeconds)
         Mark.reading.write()
     }
 

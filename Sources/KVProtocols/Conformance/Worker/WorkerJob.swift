@@ -18,20 +18,20 @@ struct WorkerJob {
 
         /// The timeout after which a worker is considered hung and is terminated. For `readers`, it applies to each
         /// round of reads.
-        var secondsAtMost: UInt32 { self == .readers ? 30 : 300 }
+        var timeoutSeconds: UInt32 { self == .readers ? 30 : 300 }
     }
 
     /// The first argument, which identifies a worker's command line.
     static let word = "kv-conformance-worker"
     var kind: Kind
     var type: String
-    var folder: String
+    var directory: String
     var seed: UInt64
     var isLong = false
     var options: [String: OptionValue] = [:]
 
     var arguments: [String] {
-        [WorkerJob.word, kind.rawValue, type, folder, String(seed), isLong ? "long" : "short"]
+        [WorkerJob.word, kind.rawValue, type, directory, String(seed), isLong ? "long" : "short"]
             + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.text($0.value))" }
     }
 
@@ -40,7 +40,7 @@ struct WorkerJob {
         guard arguments.count >= 5, let kind = Kind(rawValue: arguments[0]), let seed = UInt64(arguments[3]) else {
             return nil
         }
-        self.init(kind: kind, type: arguments[1], folder: arguments[2], seed: seed, isLong: arguments[4] == "long")
+        self.init(kind: kind, type: arguments[1], directory: arguments[2], seed: seed, isLong: arguments[4] == "long")
         for argument in arguments[5...] {
             let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, let value = WorkerJob.value(parts[1]) else { return nil }
@@ -49,21 +49,21 @@ struct WorkerJob {
     }
 
     init(
-        kind: Kind, type: String, folder: String, seed: UInt64, isLong: Bool, options: [String: OptionValue] = [:]
+        kind: Kind, type: String, directory: String, seed: UInt64, isLong: Bool, options: [String: OptionValue] = [:]
     ) {
         self.kind = kind
         self.type = type
-        self.folder = folder
+        self.directory = directory
         self.seed = seed
         self.isLong = isLong
         self.options = options
     }
 
-    /// Runs in the worker: opens the backend in `folder`, and writes a mark before and after.
+    /// Runs in the worker: opens the backend in `directory`, and writes a mark before and after.
     func open(_ factory: BackendFactory) throws(StorageError) -> any StorageBackend {
         Mark.opening.write()
         let backend = try factory.open(
-            BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: options))
+            BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: options))
         Mark.opened.write()
         return backend
     }
@@ -91,7 +91,7 @@ struct WorkerJob {
 
 extension ConformanceSuite {
     /// Creates a worker job for the backend under test.
-    func job(_ kind: WorkerJob.Kind, in folder: String, isLong: Bool = false) -> WorkerJob {
-        WorkerJob(kind: kind, type: factory.type, folder: folder, seed: seed, isLong: isLong, options: options)
+    func job(_ kind: WorkerJob.Kind, in directory: String, isLong: Bool = false) -> WorkerJob {
+        WorkerJob(kind: kind, type: factory.type, directory: directory, seed: seed, isLong: isLong, options: options)
     }
 }

@@ -2,22 +2,22 @@ import Glibc
 import Synchronization
 
 /// A worker's exit status.
-struct WorkerEnd: CustomStringConvertible {
+struct WorkerExit: CustomStringConvertible {
     let status: Int32
 
     var isSuccess: Bool { status == 0 }
-    var hasTakenTooLong: Bool { status & 0x7F == SIGALRM }
+    var timedOut: Bool { status & 0x7F == SIGALRM }
 
     var description: String {
         let signal = status & 0x7F
-        if hasTakenTooLong { return "it timed out and was killed" }
+        if timedOut { return "it timed out and was killed" }
         if signal != 0 { return "it was terminated by signal \(signal) (\(String(cString: strsignal(signal))))" }
         return "it exited with code \(status >> 8 & 0xFF)"
     }
 }
 
-/// A worker process, which waits for `letGo` before it starts its job. It writes marks to descriptor 3: one before each
-/// step, and one with the step's result.
+/// A worker process, which waits for `startJob` before it starts its job. It writes marks to descriptor 3: one before
+/// each step, and one with the step's result.
 final class WorkerProcess {
     static let markDescriptor: Int32 = 3
 
@@ -28,12 +28,12 @@ final class WorkerProcess {
     let process: pid_t
     private let gate: Int32
     private let marks: String
-    private let complaints: String
+    private let errorsPath: String
 
     /// - Parameter scratch: a base path, to which `.marks` and `.errors` are appended for the worker's output files.
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
         marks = scratch + ".marks"
-        complaints = scratch + ".errors"
+        errorsPath = scratch + ".errors"
         var ends: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, WorkerProcess.stream, 0, &ends) == 0 else {
             throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")
@@ -44,7 +44,7 @@ final class WorkerProcess {
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[0], 0)
         posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, 2, complaints, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
+        posix_spawn_file_actions_addopen(&actions, 2, errorsPath, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         posix_spawn_file_actions_addopen(
             &actions, WorkerProcess.markDescriptor, marks, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
         let words = [worker.executable] + worker.arguments + job.arguments
@@ -55,7 +55,7 @@ final class WorkerProcess {
         let code = WorkerProcess.starting.withLock { _ in
             let code = posix_spawn(&started, worker.executable, &actions, nil, &pointers, environ)
             close(ends[0])
-            if code == 0 { hasBegun = WorkerProcess.awaitBeginning(ends[1], seconds: worker.secondsToBegin) }
+            if code == 0 { hasBegun = WorkerProcess.awaitStartup(ends[1], seconds: worker.startTimeoutSeconds) }
             if !hasBegun { WorkerProcess.kill(started) }
             return code
         }
@@ -69,7 +69,7 @@ final class WorkerProcess {
             throw ConformanceFailure(
                 """
                 the worker \(worker.executable) exited immediately or did not start within \
-                \(worker.secondsToBegin) s; its main function must first call ConformanceWorker.runIfAsked with \
+                \(worker.startTimeoutSeconds) s; its main function must first call ConformanceWorker.runIfAsked with \
                 the command-line arguments
                 """)
         }
@@ -80,7 +80,7 @@ final class WorkerProcess {
     /// Waits for the worker's first byte, because its duplicated descriptors may still exist when `posix_spawn`
     /// returns.
     /// - Returns: whether the byte arrived before the timeout and before the worker exited.
-    private static func awaitBeginning(_ gate: Int32, seconds: Int32) -> Bool {
+    private static func awaitStartup(_ gate: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
         var wanted = pollfd(fd: gate, events: Int16(POLLIN), revents: 0)
         var found: Int32
@@ -97,13 +97,13 @@ final class WorkerProcess {
     deinit {
         close(gate)
         unlink(marks)
-        unlink(complaints)
+        unlink(errorsPath)
     }
 
     private static let stream = Int32(SOCK_STREAM.rawValue)
 
     /// Lets the worker begin its job.
-    func letGo() {
+    func startJob() {
         var byte: UInt8 = 1
         // If the worker has already exited, the code that waits for it detects that.
         _ = send(gate, &byte, 1, Int32(MSG_NOSIGNAL))
@@ -111,7 +111,7 @@ final class WorkerProcess {
 
     func kill() { WorkerProcess.kill(process) }
 
-    func wait() -> WorkerEnd { WorkerProcess.wait(process) }
+    func wait() -> WorkerExit { WorkerProcess.wait(process) }
 
     private static func kill(_ process: pid_t) {
         _ = Glibc.kill(process, SIGKILL)
@@ -119,20 +119,20 @@ final class WorkerProcess {
     }
 
     @discardableResult
-    private static func wait(_ process: pid_t) -> WorkerEnd {
+    private static func wait(_ process: pid_t) -> WorkerExit {
         var status: Int32 = 0
         while waitpid(process, &status, 0) < 0, errno == EINTR {}
-        return WorkerEnd(status: status)
+        return WorkerExit(status: status)
     }
 
     /// The marks written so far.
-    var saidMarks: [String] {
+    var writtenMarks: [String] {
         FileTree.content(marks).split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The last lines of the worker's standard error, such as the message of a trap.
-    var lastWords: String {
-        let text = String(decoding: FileTree.content(complaints).suffix(600), as: UTF8.self)
+    var errorOutput: String {
+        let text = String(decoding: FileTree.content(errorsPath).suffix(600), as: UTF8.self)
         return text.isEmpty ? "" : "; its output: \(text.split(separator: "\n").suffix(4).joined(separator: " / "))"
     }
 }

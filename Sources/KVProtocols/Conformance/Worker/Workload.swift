@@ -18,7 +18,7 @@ struct Workload {
     /// - Parameter isLong: adds many random batches after the fixed ones.
     init(seed: UInt64, isLong: Bool) {
         random = SplitMix64(seed: seed)
-        addChosen()
+        addFixedBatches()
         reopens.insert(batches.count)
         for number in 0..<(isLong ? 24 : 3) {
             batches.append((0..<2 + random.below(10)).map { _ in randomOperation() })
@@ -65,7 +65,7 @@ struct Workload {
 
     // MARK: Generating batches
 
-    private mutating func addChosen() {
+    private mutating func addFixedBatches() {
         batches.append([
             put("a", 10), put("b", 300), put("{t}1", 1), put("{t}2", 0), put("{u}1", 40),
             .metadata(.node, "alpha", Array("node".utf8)), .metadata(.partition(named("{t}1").partition), "beta", [1]),

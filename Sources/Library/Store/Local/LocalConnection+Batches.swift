@@ -70,9 +70,9 @@ extension LocalConnection {
                     }
                 }
             }
-            return results.sorted { $0.index < $1.index }.map { index, answer in
-                answer.map { BatchResult($0.outcome, of: operations[index]) }
-                    ?? BatchResult(error: StoreError(StatusMapping.answerFull, isWrite: false))
+            return results.sorted { $0.index < $1.index }.map { index, result in
+                result.map { BatchResult($0.outcome, of: operations[index]) }
+                    ?? BatchResult(error: StoreError(StatusMapping.responseFull, isWrite: false))
             }
         }
     }

@@ -21,8 +21,8 @@ extension LocalConnection {
             case .held(let receipt): return .held(receipt: receipt.description)
             case .outdated(let receipt): return .outdated(receipt: receipt.description)
             case .deleted: return .deleted
-            case .failed(let answer):
-                let error = StoreError(StatusMapping.problem(of: answer, to: operation), isWrite: true)
+            case .failed(let failure):
+                let error = StoreError(StatusMapping.problem(of: failure, to: operation), isWrite: true)
                 if error.code == StatusMapping.absent.code { return .gone }
                 return error.kind == .conflict ? .replaced : .failed(error)
             }

@@ -18,11 +18,11 @@ struct LocalConnection: StoreConnection {
         var nodeMilliseconds: Int { Attempts.serverMilliseconds(within: limit) }
     }
 
-    private struct Receiver: AnswerReceiver {
+    private struct Receiver: ResultReceiver {
         let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
 
         /// The host application owns the value from here on, so its lease can be released.
-        func receive(_ answer: Answer, lease: MemoryLease?) { completion(.success(answer.outcome)) }
+        func receive(_ executed: OperationResult, lease: MemoryLease?) { completion(.success(executed.outcome)) }
     }
 
     /// Grants admin permission, because the host application can read the node's files and keys anyway.
@@ -98,13 +98,13 @@ struct LocalConnection: StoreConnection {
     /// Unlike `Operation.keptExpiry`, this works at every cluster level, as it does over HTTP.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
-            let (answer, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+            let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
                 service throws(ServiceError) in
                 try await service.execute(
                     operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
                     timeout: attempt.nodeMilliseconds, as: Self.grant, lease: MemoryLease(service.responses))
             }
-            let result = BatchResult(answer.outcome, of: operation, isAlone: true)
+            let result = BatchResult(executed.outcome, of: operation, isAlone: true)
             if let error = result.error { throw error }
             return try required(result.version)
         }
@@ -133,14 +133,14 @@ struct LocalConnection: StoreConnection {
         let (key, seconds) = (try Arguments.key(key), try ttl.map(Arguments.seconds))
         return try await retrying(isWrite: true) { attempt throws(StoreError) in
             let expiresAt = TimeToLive.expiry(seconds)
-            let answer = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+            let executed = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
                 service throws(ServiceError) in
                 try await service.setExpiry(
                     of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeMilliseconds, as: Self.grant,
                     lease: MemoryLease(service.responses))
             }
             let result = BatchResult(
-                answer.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isAlone: true)
+                executed.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isAlone: true)
             if let error = result.error { throw error }
             return result.version.map { Expiry(version: $0, until: expiresAt) }
         }

@@ -29,7 +29,9 @@ extension BatchResult {
     /// - Parameter isAlone: whether the operation was a single call, whose error also includes the key's version.
     init(_ outcome: Outcome, of operation: Operation, isAlone: Bool = false) {
         do throws(Problem) {
-            switch (try StatusMapping.success(of: Answer(outcome: outcome, leader: nil), to: operation), operation) {
+            switch (
+                try StatusMapping.success(of: OperationResult(outcome: outcome, leader: nil), to: operation), operation
+            ) {
             case (.value(let record), .get(let key)): self.init(entry: Entry(key, record))
             case (.written(_, let version, _, _, let number), .put),
                 (.written(_, let version, _, _, let number), .increment):

@@ -117,7 +117,7 @@ private final class LocalWatch: WatchSource {
         queue.finish(throwing: failure)
     }
 
-    private static func item(_ news: WatchNews, _ index: Int, values: Bool) -> WatchItem {
+    private static func item(_ news: WatchReport, _ index: Int, values: Bool) -> WatchItem {
         let (key, record) = (news.changes[index].key, news.changes[index].record)
         let change = Change(
             kind: !record.isTombstone ? .put : record.expiresAt == 0 ? .delete : .expire, key: key.description,

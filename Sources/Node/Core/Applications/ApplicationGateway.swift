@@ -64,7 +64,7 @@ extension Node: ApplicationGateway {
         core.run { core in
             guard let operations = core?.operations else { return }
             operations.outcomes.note(
-                unanswered: partition, leader: operations.leader(of: partition), isWrite: isWrite, after: duration)
+                timedOut: partition, leader: operations.leader(of: partition), isWrite: isWrite, after: duration)
         }
     }
 

@@ -33,7 +33,7 @@ struct ControllerTrust: Sendable {
 
     /// Records which controller responded. A new number means a restarted controller. A number that reappears after
     /// another one means that two controllers are running.
-    mutating func hear(_ number: UInt64, now: UInt64) {
+    mutating func noteResponse(_ number: UInt64, now: UInt64) {
         heard.removeAll { now >= $0.at + Self.silenceMilliseconds }
         if let known = heard.firstIndex(where: { $0.number == number }) {
             if known < heard.count - 1 { isContested = true }

@@ -16,15 +16,15 @@ struct HeartbeatExchange: Sendable {
         case accepted
         /// Once the identity is durable, present it to peers, call `install`, and send the next heartbeat immediately.
         case newIdentity(NodeIdentity)
-        /// The node must move its data aside and restart: see `NodeSucceeded`.
-        case succeeded
+        /// The node must move its data aside and restart: see `NodeReplaced`.
+        case replaced
     }
 
     /// The heartbeat interval during a recovery.
     private static let recoveryMilliseconds = 50
 
     let settings: NodeSettings
-    let bond: ControllerBond
+    let session: ControllerSession
     let clock: NodeClock
     let logger: Logger
     let copies = CopyGuard()
@@ -42,7 +42,8 @@ struct HeartbeatExchange: Sendable {
         var heartbeat = Heartbeat(
             name: settings.name, node: identity?.node ?? NodeID(0), cluster: identity?.cluster ?? 0,
             incarnation: identity?.incarnation ?? 0, boot: identity?.boot ?? 0,
-            durable: bond.shownPosition(report.durable), address: settings.address, peerAddress: settings.peerAddress,
+            durable: session.reportedPosition(report.durable), address: settings.address,
+            peerAddress: settings.peerAddress,
             zone: settings.zone, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend, health: report.health,
             keys: report.statistics?.backend.keys ?? 0, bytesOnDisk: report.statistics?.backend.bytesOnDisk ?? 0,
             leading: report.leading, version: settings.version, weight: settings.weight, level: ClusterLevel.newest,
@@ -69,10 +70,10 @@ struct HeartbeatExchange: Sendable {
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
         heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
         heartbeat.bytesForMoves = report.statistics?.bytesForMoves
-        heartbeat.mapChecksum = report.map.map(bond.checksum)
-        heartbeat.setAside = bond.setAside(now: now)
+        heartbeat.mapChecksum = report.map.map(session.checksum)
+        heartbeat.setAside = session.setAside(now: now)
         if heartbeat.setAside != nil { heartbeat.health = report.health(oldData: heartbeat.setAside) }
-        if bond.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
+        if session.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
         copies.describe(in: &heartbeat, hasLink: !report.connected.isEmpty)
         return heartbeat
     }
@@ -93,16 +94,16 @@ struct HeartbeatExchange: Sendable {
         if let fence = reply.fence {
             if cluster.raiseFence(to: fence) { core.replicas.stepAll(.fence(fence)) }
             // The controller repeats its request until it has the holdings. With a full disk, that may take hours.
-            if cluster.isFenceDurable { bond.oweHoldings() }
+            if cluster.isFenceDurable { session.scheduleHoldings() }
             return .wait(Self.recoveryMilliseconds)
         }
         // A controller that is unaware of a recovery learns from the holdings why its maps are rejected.
         if let epoch = reply.mapEpoch, epoch < cluster.fence, let number = reply.controller {
-            bond.oweHoldings(to: number)
+            session.scheduleHoldings(to: number)
         }
         switch reply.verdict {
         case .welcome:
-            bond.welcomed()
+            session.welcomed()
             copies.confirm()
             // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
             if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
@@ -130,8 +131,8 @@ struct HeartbeatExchange: Sendable {
         case .newIdentity:
             guard !Self.holdsRecords(core) else {
                 // This may be the last intact replica, so the node restarts in an empty directory next to it.
-                bond.beginAnew(because: reply.reason)
-                return .succeeded
+                session.requireRejoin(because: reply.reason)
+                return .replaced
             }
             logger.notice("node ID assigned", metadata: ["kv.node_id": "\(reply.node)", "reason": "\(reply.reason)"])
             var identity = cluster.identity
@@ -161,7 +162,7 @@ struct HeartbeatExchange: Sendable {
     private func trusts(_ reply: HeartbeatReply, _ core: NodeCore) -> Bool {
         let cluster = core.cluster
         let isFree = reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
-        let (isTrusted, news) = bond.weigh(
+        let (isTrusted, news) = session.evaluate(
             reply, cluster: isFree ? 0 : cluster.identity.cluster, epoch: max(cluster.map?.epoch ?? 0, cluster.fence),
             now: clock.monotonicMilliseconds())
         if let news { logger.warning("ignoring the controller", metadata: ["reason": "\(news)"]) }

@@ -15,23 +15,24 @@ struct CoreReporter {
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
         // During an outage, a leader also fetches unreadable records from its peers. These do not count as corrupt.
-        let damaged: Int = all.reduce(0) {
-            $0 + max($1.store.damaged.keys.count, outage == nil ? $1.machine.damagedCount : 0)
+        let corrupt: Int = all.reduce(0) {
+            $0 + max($1.store.corrupt.keys.count, outage == nil ? $1.machine.corruptCount : 0)
         }
         return CoreReport(
             identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
             failure: storage.failure, degradation: storage.degradationBesidesHang ?? outage,
             refusal: cluster.controllerRefusal, isRolledBack: cluster.isRolledBack,
             statistics: statistics, overlayBytes: storage.overlayBytes,
-            damaged: damaged,
-            replacedDamaged: all.reduce(0) { $0 + $1.store.replacedDamaged }, lastScrub: core.auditor.lastScrub,
+            corrupt: corrupt,
+            replacedCorrupt: all.reduce(0) { $0 + $1.store.replacedCorrupt },
+            lastScrub: core.integrityChecker.lastScrub,
             replicas: members.count, leaderless: members.count { $0.machine.leader == nil },
             leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
             leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
-            aftermath: core.auditor.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
+            aftermath: core.integrityChecker.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
             isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report(),
             unstable: core.peers.breaks.unstable(now: core.context.now), following: Self.following(members, core.peers))
     }
@@ -41,7 +42,7 @@ struct CoreReporter {
         var partitions = core.replicas.partitions.compactMap { partition -> Holdings.Partition? in
             let state = core.context.storage.state(of: partition)
             let hasRecords = core.context.storage.digest(of: partition) != PartitionDigest()
-            let isQuarantined = core.auditor.quarantined.contains(partition)
+            let isQuarantined = core.integrityChecker.quarantined.contains(partition)
             guard state != .empty || hasRecords || isQuarantined else { return nil }
             var held = Holdings.Partition(
                 partition: partition, membership: state.membership, ballot: state.promised.counter,
@@ -74,7 +75,7 @@ struct CoreReporter {
         }
     }
 
-    private static func leading(_ replica: Replica, _ statistics: StorageStatistics?, replicas: Int) -> Heartbeat
+    private static func leading(_ replica: LocalReplica, _ statistics: StorageStatistics?, replicas: Int) -> Heartbeat
         .Leading?
     {
         guard let ballot = replica.leadingBallot else { return nil }
@@ -90,7 +91,7 @@ struct CoreReporter {
         return leading
     }
 
-    private static func following(_ replicas: [Replica], _ peers: Peers) -> [PartitionID] {
+    private static func following(_ replicas: [LocalReplica], _ peers: Peers) -> [PartitionID] {
         let leaders: [NodeID] = peers.silent.filter(peers.connected.contains)
         return leaders.isEmpty
             ? [] : replicas.filter { $0.machine.leader.map(leaders.contains) == true }.map(\.partition)
@@ -101,8 +102,8 @@ struct CoreReporter {
         counters.machineMessages = core.inbox.received
         counters.misplacedMessages = core.inbox.misplaced
         counters.droppedWhileFull = core.inbox.dropped + core.replicas.droppedAcknowledgements
-        counters.scrubDamaged = core.auditor.damagedRecords
-        counters.scrubInconsistent = core.auditor.quarantines
+        counters.scrubCorrupt = core.integrityChecker.corruptRecords
+        counters.scrubInconsistent = core.integrityChecker.quarantines
         counters.turns = core.turns
         counters.prefetchedReads = core.context.prefetcher.completedReads
         counters.blockingReads = core.context.prefetcher.blockingReads
@@ -110,13 +111,13 @@ struct CoreReporter {
     }
 
     private static func storageHealth(_ core: NodeCore) -> StorageHealth {
-        let quarantined = core.auditor.quarantined
+        let quarantined = core.integrityChecker.quarantined
         return StorageHealth(
             syncMilliseconds: core.disk.monitor.syncMilliseconds,
             flushMilliseconds: core.context.storage.flushStallMilliseconds,
             isBufferFull: core.context.storage.isOverLimit,
             corruption: CorruptionReport(
-                quarantined: quarantined, quarantines: core.auditor.quarantines,
+                quarantined: quarantined, quarantines: core.integrityChecker.quarantines,
                 mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.mismatches }),
             isRebuilding: quarantined.contains {
                 core.operations.leader(of: $0).map(core.peers.connected.contains) == true

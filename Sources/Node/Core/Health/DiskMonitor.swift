@@ -5,12 +5,12 @@ import Logging
 /// Detects stalls of the node's disk, and logs when its storage degrades or recovers.
 final class DiskMonitor {
     /// A reserve may be missing for this many milliseconds, after a start for example, before that is logged.
-    private static let reservePatience: UInt64 = 30_000
+    private static let reserveGraceMilliseconds: UInt64 = 30_000
 
     private let context: CoreContext
     private let storage: NodeStorage
     private let probe: DiskProbe?
-    private var journalWatch = JournalWatch()
+    private var journalWatch = JournalStallDetector()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
     /// When to log that a reserve is missing; `.max` once it has been logged.
@@ -28,7 +28,7 @@ final class DiskMonitor {
 
     func noteReserves(missingBytes: UInt64) {
         guard missingBytes > 0 else { return reserveDeadline = nil }
-        reserveDeadline = reserveDeadline ?? context.now + Self.reservePatience
+        reserveDeadline = reserveDeadline ?? context.now + Self.reserveGraceMilliseconds
         guard let deadline = reserveDeadline, context.now >= deadline else { return }
         reserveDeadline = .max
         context.logger.warning(
@@ -60,7 +60,7 @@ final class DiskMonitor {
                 metadata: ["error": "\(error)"])
         }
         probe?.tick(durable: storage.durable, now: context.now)
-        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalWatch() }
+        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalStallDetector() }
         switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: context.now) {
         case nil:
             break

@@ -7,14 +7,14 @@ struct DiskSize {
     /// 0 if unknown.
     private let bytes: UInt64
 
-    init(of folder: String) {
+    init(of directory: String) {
         var disk = statvfs()
-        bytes = statvfs(folder, &disk) == 0 ? UInt64(disk.f_blocks) * UInt64(disk.f_frsize) : 0
+        bytes = statvfs(directory, &disk) == 0 ? UInt64(disk.f_blocks) * UInt64(disk.f_frsize) : 0
     }
 
     /// `nil` if the size is unknown, or the backend has no files.
-    func disk(_ figures: BackendStatistics) -> Traffic.Disk? {
-        guard bytes > 0, figures.bytesFree > 0 || figures.bytesOnDisk > 0 else { return nil }
-        return Traffic.Disk(size: bytes, free: figures.bytesFree)
+    func disk(_ metrics: BackendStatistics) -> Traffic.Disk? {
+        guard bytes > 0, metrics.bytesFree > 0 || metrics.bytesOnDisk > 0 else { return nil }
+        return Traffic.Disk(size: bytes, free: metrics.bytesFree)
     }
 }

@@ -39,7 +39,7 @@ final class DiskState {
     }
 
     /// Whether the disk currently rejects writes.
-    var refusesWrites: Bool { storage.diskCondition != .writable }
+    var rejectsWrites: Bool { storage.diskCondition != .writable }
 
     var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
 
@@ -52,11 +52,11 @@ final class DiskState {
 
     func noteTakesRemovals(_ peer: NodeID) { peersTakingRemovals.insert(peer) }
 
-    var isAnyFull: Bool { refusesWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
+    var isAnyFull: Bool { rejectsWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
 
     /// See `PartitionMachine.fullNodes`. If this node cannot even store deletes, any peer is a better leader.
     func fullNodes() -> [NodeID] {
-        let own: [NodeID] = refusesWrites ? [cluster.me] : []
+        let own: [NodeID] = rejectsWrites ? [cluster.me] : []
         guard !fullPeers.isEmpty, own.isEmpty || storage.isDiskLow, !storage.isStuck else { return own }
         forgetOldNotices()
         return own + fullPeers.keys.sorted()
@@ -64,7 +64,7 @@ final class DiskState {
 
     /// Notifies the peers while the disk is full. Returns whether other nodes should lead.
     func announce() -> Bool {
-        guard refusesWrites else {
+        guard rejectsWrites else {
             lastNotice = nil
             if pauses > 0, !isAnyFull { pauses = 0 }
             return storage.isStuck
@@ -96,8 +96,8 @@ final class DiskState {
             !fullPeers.isEmpty && !hasNotes && !fullPeersAccept(operation)
             && lacksSpace(in: membership(), apartFrom: write.kind == .removals ? peersTakingRemovals : [])
         var policy = policy(for: write.bytes)
-        if write.kind == .removals, refusesWrites {
-            policy.room = storage.freeSpace
+        if write.kind == .removals, rejectsWrites {
+            policy.space = storage.freeSpace
             write.bytes += promisedBytes
         }
         let isRationed = policy.buffer != .below
@@ -139,7 +139,7 @@ final class DiskState {
     }
 
     /// Whether `isTooFull` is false for each of the records, and for all together.
-    func hasRoom(for writes: [KeyRecord]) -> Bool {
+    func hasSpace(for writes: [KeyRecord]) -> Bool {
         let bytes = writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) }
         return storage.spacePolicy(for: bytes).decide(asFollower: bytes) == .accept
     }
@@ -160,7 +160,7 @@ final class DiskState {
     {
         // No commit waits for a repair.
         if case .copyAll = message { return false }
-        guard refusesWrites, !storage.isJournalRejected, !monitor.isJournalStalled,
+        guard rejectsWrites, !storage.isJournalRejected, !monitor.isJournalStalled,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
         forgetOldNotices()

@@ -23,8 +23,8 @@ extension CoreReport {
     var storageReasons: [HealthReason] {
         var reasons = HealthReason.of(failure: failure, degradation: degradation)
         reasons += storageHealth.conditions.map(HealthReason.init)
-        if damaged > 0 {
-            let records = damaged == 1 ? "1 corrupt record is" : "\(damaged) corrupt records are"
+        if corrupt > 0 {
+            let records = corrupt == 1 ? "1 corrupt record is" : "\(corrupt) corrupt records are"
             reasons.append(
                 HealthReason(
                     "records_corrupt",

@@ -63,7 +63,7 @@ final class OutcomeMonitor {
     }
 
     /// Records a command that a Redis listener has stopped waiting for.
-    func note(unanswered partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
+    func note(timedOut partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
         guard duration >= Self.shortestCommandTimeout else { return }
         let blame: Blame = leader.map { (.application, [$0]) } ?? missingLeader(of: partition)
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))

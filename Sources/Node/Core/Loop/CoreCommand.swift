@@ -6,7 +6,7 @@ import KVTransport
 /// The commands that the rest of the node sends to the core.
 enum CoreCommand: Sendable {
     /// A client's operation; `completion` is called once, on the core's thread, and must not block.
-    case operation(PartitionID, Operation, deadline: UInt64, completion: @Sendable (Answer) -> Void)
+    case operation(PartitionID, Operation, deadline: UInt64, completion: @Sendable (OperationResult) -> Void)
     /// A request to another node, or to this one. `completion` receives `nil` if no reply arrives in time.
     case ask(NodeID, PeerRequest, deadline: UInt64, completion: @Sendable (PeerReply?) -> Void)
     case read(PartitionID, Key, completion: @Sendable (Result<Record?, StorageError>) -> Void)
@@ -43,9 +43,9 @@ struct CoreReport: Sendable {
     var isRolledBack = false
     var statistics: StorageStatistics?
     var overlayBytes: Int
-    /// The number of corrupt records that await repair. `replacedDamaged` counts the repaired ones.
-    var damaged: Int
-    var replacedDamaged: UInt64
+    /// The number of corrupt records that await repair. `replacedCorrupt` counts the repaired ones.
+    var corrupt: Int
+    var replacedCorrupt: UInt64
     var lastScrub: ScrubPass?
     var replicas: Int
     var leaderless: Int
@@ -84,7 +84,7 @@ struct CoreCounters: Sendable {
     var droppedWhileFull: UInt64 = 0
     var misplacedMessages: UInt64 = 0
     /// Corrupt records that the scrub or a listing found, and for which no newer record was known.
-    var scrubDamaged: UInt64 = 0
+    var scrubCorrupt: UInt64 = 0
     /// Partitions in which the scrub found that records were missing, or that purged records had reappeared.
     var scrubInconsistent: UInt64 = 0
     var turns: UInt64 = 0

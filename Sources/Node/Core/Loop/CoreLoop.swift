@@ -113,10 +113,10 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// Runs one operation. `completion` is called once, on the loop or before this returns.
     func submit(
         _ partition: PartitionID, _ operation: Operation, deadline: UInt64,
-        completion: @escaping @Sendable (Answer) -> Void
+        completion: @escaping @Sendable (OperationResult) -> Void
     ) {
         if !put(.operation(partition, operation, deadline: deadline, completion: completion)) {
-            completion(Answer(outcome: .refused(.failed), leader: nil))
+            completion(OperationResult(outcome: .refused(.failed), leader: nil))
         }
     }
 

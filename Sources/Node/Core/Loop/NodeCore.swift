@@ -22,7 +22,7 @@ final class NodeCore {
     let system: SystemReplica
     let replicas: Replicas
     let inbox: PeerInbox
-    let auditor: Auditor
+    let integrityChecker: IntegrityChecker
     let operations: OperationRunner
     let shutdown: Shutdown
     let reads: LocalReads
@@ -56,18 +56,20 @@ final class NodeCore {
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
         inbox = PeerInbox(
             context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, rollback: rollback)
-        auditor = Auditor(context: context, replicas: replicas)
+        integrityChecker = IntegrityChecker(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
         shutdown = Shutdown(
             context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
-        reads = LocalReads(context: context, replicas: replicas, operations: operations, auditor: auditor)
+        reads = LocalReads(
+            context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker)
         applications = Applications(
             context: context, replicas: replicas, operations: operations, reads: reads, mailbox: mailbox)
         calls = ApplicationCalls(
             context: context, cluster: cluster, peers: peers, operations: operations, applications: applications)
         requests = PeerRequests(
             context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
-            backups: BackupRequests(context: context, replicas: replicas, operations: operations, auditor: auditor),
+            backups: BackupRequests(
+                context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker),
             calls: calls)
         watchers = WatchDriver(
             inbox: watchInbox, context: context, cluster: cluster, peers: peers, operations: operations,
@@ -102,9 +104,9 @@ final class NodeCore {
             resumePrefetched()
         }
         reads.endTurn()
-        replicas.giveUpUnmetPeers()
+        replicas.giveUpOnUnconnectedPeers()
         operations.retryWaiting()
-        auditor.advance(isCalm: operations.isCalm)
+        integrityChecker.advance(isCalm: operations.isCalm)
         shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
@@ -112,7 +114,7 @@ final class NodeCore {
         advanceApplications()
         system.endTurn()
         watchers.turn()
-        requests.tellWatches()
+        requests.respondToWatchPolls()
         replicas.commit()
         peers.flush()
     }
@@ -127,11 +129,11 @@ final class NodeCore {
         }
     }
 
-    /// The time until a turn is due even without a command. Retries, flushes and audits need short timers, but an idle
-    /// node wakes up only to tick its machines.
+    /// The time until a turn is due even without a command. Retries, flushes and integrity checks need short timers,
+    /// but an idle node wakes up only to tick its machines.
     var millisecondsUntilNextTurn: UInt64 {
         if requests.isGatheringChanges { return 1 }
-        guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
+        guard operations.isCalm, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
             !applications.hasNews,
             context.storage.overlayBytes == 0
         else { return Self.busyTurnMilliseconds }
@@ -145,7 +147,7 @@ final class NodeCore {
         guard cluster.refusal == nil, rollback.allowsElections else { return }
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
-        auditor.plan()
+        integrityChecker.plan()
         if rollback.allowsSystemVotes { system.tick() }
     }
 
@@ -157,7 +159,7 @@ final class NodeCore {
     }
 
     /// Returns whether the controller is waiting for the change.
-    private func noteStatus(of replica: Replica) -> Bool {
+    private func noteStatus(of replica: LocalReplica) -> Bool {
         operations.note(leader: replica.machine.leader, of: replica.partition)
         requests.noteChanges(in: replica.partition)
         // In the journal, this precedes the writes that the leader acknowledges from now on.
@@ -168,7 +170,7 @@ final class NodeCore {
                 "kv.partition": "\(replica.partition)", "leader": "\(replica.machine.leader?.description ?? "none")",
                 "leading": "\(replica.machine.isLeading)", "synced": "\(replica.machine.isSynced)",
             ])
-        return auditor.noteQuarantine(of: replica)
+        return integrityChecker.noteQuarantine(of: replica)
             || replica.machine.isLeading && replica.machine.state.membership.isJoint
     }
 
@@ -231,7 +233,7 @@ final class NodeCore {
     /// Completes a command that arrived after the stop.
     private func reject(_ command: CoreCommand) {
         switch command {
-        case .operation(_, _, _, let completion): completion(Answer(outcome: .refused(.failed), leader: nil))
+        case .operation(_, _, _, let completion): completion(OperationResult(outcome: .refused(.failed), leader: nil))
         case .ask(_, _, _, let completion): completion(nil)
         case .read(_, _, let completion): completion(.failure(CoreLoop.stopped))
         case .listLocally(_, let completion): completion(.nothing(of: context.settings.partitions))
@@ -266,7 +268,7 @@ final class NodeCore {
             shutdown.publishLeavers()
         case .received(let node, let messages):
             for message in messages { receive(message, from: node) }
-        case .turnedAway:
+        case .rejected:
             break  // the transport has logged it
         }
     }
@@ -301,11 +303,11 @@ final class NodeCore {
         case .durable, .flushed, .spaceReturned: break
         case .prefetched: resumePrefetched()
         case .journalFull(let error), .flushFailed(let error): disk.monitor.noteDegraded(error)
-        case .damaged(let partition, let key, let error): auditor.foundDamaged(partition, key, error)
-        case .inconsistent(let partition): auditor.audit(partition, isUrgent: true)
-        case .unverified(let partition): auditor.audit(partition, isUrgent: false)
-        case .unreachable(let key, let request): auditor.foundUnreachable(key, by: request)
-        case .scrubbed(let pass): auditor.finishedScrub(pass)
+        case .corruptRecord(let partition, let key, let error): integrityChecker.foundCorrupt(partition, key, error)
+        case .inconsistent(let partition): integrityChecker.checkIntegrity(partition, isUrgent: true)
+        case .unverified(let partition): integrityChecker.checkIntegrity(partition, isUrgent: false)
+        case .unreachable(let key, let request): integrityChecker.foundUnreachable(key, by: request)
+        case .scrubbed(let pass): integrityChecker.finishedScrub(pass)
         case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
         case .failed(let error):
             context.logger.critical(
@@ -317,7 +319,7 @@ final class NodeCore {
             context.logger.error(
                 "failed to scan a partition: if this persists, replace the disk, and bring the node back as `kv status` shows",
                 metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
-        case .damagedState(let partition, let error):
+        case .corruptState(let partition, let error):
             context.logger.warning(
                 "corrupt partition state found: rewriting it from memory",
                 metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
@@ -339,7 +341,7 @@ final class NodeCore {
             replicas.wipe()
             system.wipe()
             inbox.discard(from: nil)
-            auditor.forgetQuarantines()
+            integrityChecker.forgetQuarantines()
             repairs = RepairLimiter(partitions: context.settings.partitions)
             cluster.forgetMap()
         }

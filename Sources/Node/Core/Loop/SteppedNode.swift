@@ -11,13 +11,14 @@ package final class SteppedNode {
     private let core: NodeCore
     private let mailbox = Mailbox()
 
-    /// - Parameter folder: must be new.
+    /// - Parameter directory: must be new.
     package init(
-        _ settings: NodeSettings, folder: DataFolder, backend: any StorageBackend, map: ClusterMap, info: NodeInfo,
+        _ settings: NodeSettings, directory: DataDirectory, backend: any StorageBackend, map: ClusterMap,
+        info: NodeInfo,
         links: any PeerLinks, clock: NodeClock
     ) throws {
         let storage = try NodeStorage(
-            stepped: folder, backend: backend, partitions: settings.partitions,
+            stepped: directory, backend: backend, partitions: settings.partitions,
             settings: NodeStorage.Settings(seed: settings.digestSeed), clock: clock
         ) { [mailbox] in _ = mailbox.put(.storage($0)) }
         var logger = Logger(label: settings.name)
@@ -46,13 +47,13 @@ package final class SteppedNode {
     package func receive(_ event: PeerEvent) { _ = mailbox.put(.peer(event)) }
 
     package func submit(
-        _ operation: Operation, in partition: PartitionID, completion: @escaping @Sendable (Answer) -> Void
+        _ operation: Operation, in partition: PartitionID, completion: @escaping @Sendable (OperationResult) -> Void
     ) {
         _ = mailbox.put(.operation(partition, operation, deadline: core.context.now + 5_000, completion: completion))
     }
 
     package func submit(
-        _ operations: [(id: Int, operation: Operation)], completion: @escaping @Sendable (Int, Answer) -> Void
+        _ operations: [(id: Int, operation: Operation)], completion: @escaping @Sendable (Int, OperationResult) -> Void
     ) {
         let deadline: UInt64 = core.context.now + 5_000
         _ = mailbox.put(.perform { $0?.operations.begin(operations, deadline: deadline, completion: completion) })

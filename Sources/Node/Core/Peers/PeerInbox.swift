@@ -95,7 +95,7 @@ final class PeerInbox {
         if let level = message.storedLevel, !cluster.mayStore(level: level) { return }
         if case .apply(let sequences, _) = message,
             let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
-            context.prefetcher.isSlow || !disk.hasRoom(for: writes)
+            context.prefetcher.isSlow || !disk.hasSpace(for: writes)
         {
             // Handled separately, each write gets its own prefetch, and deletes fit on a full disk.
             for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }

@@ -13,8 +13,8 @@ final class PeerRequests {
     private let backups: BackupRequests
     private let calls: ApplicationCalls
     private var checkpoints = WatchCheckpoints()
-    private var questions = PeerQuestions()
-    private var watches = Watches()
+    private var pendingRequests = PendingPeerRequests()
+    private var watches = WatchPollQueue()
 
     init(
         context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
@@ -35,12 +35,12 @@ final class PeerRequests {
     func ask(
         _ node: NodeID, _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        guard node != operations.me else { return answer(request, deadline: deadline, completion: completion) }
-        guard peers.connected.contains(node), questions.count < context.settings.maximumOperations else {
+        guard node != operations.me else { return respond(request, deadline: deadline, completion: completion) }
+        guard peers.connected.contains(node), pendingRequests.count < context.settings.maximumOperations else {
             return completion(nil)
         }
         let id = peers.newID()
-        questions.add(id, to: node, deadline: deadline, completion: completion)
+        pendingRequests.add(id, to: node, deadline: deadline, completion: completion)
         peers.post(.request(id: id, request), to: node)
     }
 
@@ -54,24 +54,24 @@ final class PeerRequests {
     }
 
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
-        guard !questions.take(reply, to: id), !calls.receive(reply, id: id, from: node),
+        guard !pendingRequests.take(reply, to: id), !calls.receive(reply, id: id, from: node),
             case .outcome(let outcome) = reply
         else { return }
         operations.finish(id, outcome, from: node)
     }
 
     func expireOverdue() {
-        questions.expire(now: context.now)
+        pendingRequests.expire(now: context.now)
         calls.expireOverdue()
     }
 
     func lose(_ peer: NodeID, wasLeaving: Bool) {
-        questions.lose(peer)
+        pendingRequests.lose(peer)
         calls.lose(peer, wasLeaving: wasLeaving)
     }
 
     func end() {
-        questions.end()
+        pendingRequests.end()
         calls.end()
         watches.end()
     }
@@ -97,7 +97,7 @@ final class PeerRequests {
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }
         case .list, .watch, .backup, .versionFloor:
-            answer(request, deadline: context.now + 5_000) { [links = peers.links] reply in
+            respond(request, deadline: context.now + 5_000) { [links = peers.links] reply in
                 if let reply { links.send([.reply(id: id, reply)], to: node) }
             }
         }
@@ -107,7 +107,7 @@ final class PeerRequests {
 
     var isGatheringChanges: Bool { watches.isGathering }
 
-    func tellWatches() {
+    func respondToWatchPolls() {
         watches.tell(now: context.now) { [replicas, context] partition, version, prefix, limit in
             // Watches poll, so they need not wait for the reads that they start.
             defer { _ = context.prefetcher.takeMisses() }
@@ -127,7 +127,7 @@ final class PeerRequests {
         operations.begin(partition, operation, deadline: context.now + UInt64(timeout), from: origin)
     }
 
-    private func answer(
+    private func respond(
         _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         switch request {
@@ -144,7 +144,7 @@ final class PeerRequests {
         case .watch(let partitions, let prefix, let values, let wait):
             guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
             watches.add(
-                WaitingWatch(
+                PendingWatchPoll(
                     partitions: partitions, prefix: prefix, values: values, askedAt: context.now,
                     deadline: min(deadline, context.now + UInt64(wait)), completion: completion))
         case .replica(let partition, let key):
@@ -163,7 +163,7 @@ final class PeerRequests {
             switch result {
             case .success(let record?): completion(.replica(.holds(record, isLeader: isLeader)))
             case .success(nil): completion(.replica(.missing(isLeader: isLeader)))
-            case .failure: completion(.replica(.damaged(isLeader: isLeader)))
+            case .failure: completion(.replica(.corruptRecord(isLeader: isLeader)))
             }
         }
     }

@@ -5,7 +5,7 @@ struct CorruptionAftermath {
     /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
     private static let window: UInt64 = 3_600_000
 
-    /// The replicas that are being audited because others were corrupt.
+    /// The replicas that are being checked because others were corrupt.
     private(set) var checking: Set<PartitionID> = []
     /// The replicas that were wiped after a quarantine, and are not complete yet.
     private(set) var rebuilding: Set<PartitionID> = []
@@ -22,14 +22,14 @@ struct CorruptionAftermath {
 
     mutating func noteQuarantineEnded(_ partition: PartitionID) { rebuilding.insert(partition) }
 
-    /// Returns the replicas whose audit has to start now.
+    /// Returns the replicas whose integrity check has to start now.
     mutating func takeChecks(of replicas: @autoclosure () -> [PartitionID]) -> [PartitionID] {
         guard exchange(&isCheckDue, with: false) else { return [] }
         (checking, lastQuarantineAt) = (Set(replicas()), nil)
         return checking.sorted()
     }
 
-    mutating func update(isAuditing: (PartitionID) -> Bool, isMoving: (PartitionID) -> Bool) {
-        (checking, rebuilding) = (checking.filter(isAuditing), rebuilding.filter(isMoving))
+    mutating func update(isChecking: (PartitionID) -> Bool, isMoving: (PartitionID) -> Bool) {
+        (checking, rebuilding) = (checking.filter(isChecking), rebuilding.filter(isMoving))
     }
 }

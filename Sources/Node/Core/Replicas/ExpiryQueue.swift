@@ -5,7 +5,7 @@ import KVProtocols
 /// here, and those that were written before a restart. Times are in milliseconds since 1970.
 final class ExpiryQueue {
     /// Keys that expire within the same interval of this length share a slot.
-    private static let grain: UInt64 = 100
+    private static let slotMilliseconds: UInt64 = 100
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
@@ -27,7 +27,7 @@ final class ExpiryQueue {
     func stored(_ key: Key, _ record: Record) {
         if !entries.isEmpty { remove(key) }
         guard record.expiresAt != 0, !record.isTombstone else { return }
-        let slot = record.expiresAt / Self.grain + 1
+        let slot = record.expiresAt / Self.slotMilliseconds + 1
         if entries.count >= capacity {
             guard slot < latest else { return }
             evictLatest()
@@ -38,14 +38,14 @@ final class ExpiryQueue {
     /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each is returned again
     /// every second until its record is replaced, since its partition may have no leader now.
     func next(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
-        let now = time / Self.grain
+        let now = time / Self.slotMilliseconds
         guard !due.isEmpty || takeSlot(upTo: now) else { return nil }
         var expired: [(key: Key, retries: Int)] = []
         while expired.count < limit, let key = due.popFirst() {
             guard let entry = entries[key], entry.slot == dueSlot else { continue }
             remove(key)
             if entry.retries < Self.maximumRetries {
-                insert(key, slot: now + Self.retryInterval / Self.grain, retries: entry.retries + 1)
+                insert(key, slot: now + Self.retryInterval / Self.slotMilliseconds, retries: entry.retries + 1)
             }
             expired.append((key, entry.retries))
         }

@@ -14,9 +14,9 @@ struct PartitionStore: ReplicaStore {
     /// The journal position of the most recently saved state.
     private var savedAt: UInt64 = 0
     /// Corrupt records that the scrub or a listing found and that have not been replaced yet.
-    var damaged = DamagedKeys()
+    var corrupt = CorruptKeys()
     /// The number of corrupt records that have been replaced since startup.
-    private(set) var replacedDamaged: UInt64 = 0
+    private(set) var replacedCorrupt: UInt64 = 0
     /// The progress of walks, for display only.
     let walkCount = WalkCount()
     /// When an unavailable backend may be logged again, in milliseconds of the storage's clock.
@@ -51,7 +51,7 @@ struct PartitionStore: ReplicaStore {
     var digest: PartitionDigest {
         var digest = storage.digest(of: partition)
         // The digest is a sum, so the order of the keys does not matter.
-        for key in damaged.keys { digest.update(key, from: nil, to: .zero, seed: digestSeed) }
+        for key in corrupt.keys { digest.update(key, from: nil, to: .zero, seed: digestSeed) }
         return digest
     }
     var digestSeed: UInt64 { storage.digestSeed }
@@ -62,17 +62,17 @@ struct PartitionStore: ReplicaStore {
         do {
             return try storage.register(of: partition).map { .found($0) } ?? .absent
         } catch {
-            return .damaged
+            return .corrupt
         }
     }
 
     func version(of key: Key) -> Found<Version> {
         // The corruption may be in the record's header.
-        if damaged.contains(key) { return .damaged }
+        if corrupt.contains(key) { return .corrupt }
         do {
             return try storage.version(partition, key).map { .found($0) } ?? .absent
         } catch {
-            return error.code == .damaged || damaged.contains(key) ? .damaged : .unreadable
+            return error.code == .damaged || corrupt.contains(key) ? .corrupt : .unreadable
         }
     }
 
@@ -80,7 +80,7 @@ struct PartitionStore: ReplicaStore {
         do {
             return try storage.read(partition, key).map { .found($0) } ?? .absent
         } catch {
-            return error.code == .damaged || damaged.contains(key) ? .damaged : .unreadable
+            return error.code == .damaged || corrupt.contains(key) ? .corrupt : .unreadable
         }
     }
 
@@ -89,14 +89,14 @@ struct PartitionStore: ReplicaStore {
         switch held {
         case .found(let old): storage.put(partition, key, record, replacing: old)
         case .absent: storage.put(partition, key, record, replacing: nil)
-        case .damaged, .unreadable: replaceDamaged(key, record)
+        case .corrupt, .unreadable: replaceCorrupt(key, record)
         }
     }
 
     /// If the replaced version is wrong or unreadable, the digest stops matching the records and the replica is
     /// rebuilt. Recomputing the digest instead would hide any other loss.
-    private mutating func replaceDamaged(_ key: Key, _ record: Record) {
-        _ = damaged.remove(key)
+    private mutating func replaceCorrupt(_ key: Key, _ record: Record) {
+        _ = corrupt.remove(key)
         let held: Version?
         do {
             held = try storage.version(partition, key)
@@ -104,7 +104,7 @@ struct PartitionStore: ReplicaStore {
             guard !error.isTemporary else { return storage.putUnsettled(partition, key, record) }
             held = .zero
         }
-        if held != nil { replacedDamaged += 1 }
+        if held != nil { replacedCorrupt += 1 }
         storage.put(partition, key, record, replacing: held)
     }
 
@@ -120,7 +120,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     mutating func purge(_ key: Key, replacing old: Version) {
-        _ = damaged.remove(key)
+        _ = corrupt.remove(key)
         storage.purge(partition, key, replacing: old)
     }
 
@@ -145,7 +145,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     mutating func wipe() {
-        damaged.removeAll()
+        corrupt.removeAll()
         storage.wipe(partition, keeping: state)
         savedAt = storage.appended
     }
@@ -187,14 +187,14 @@ struct PartitionStore: ReplicaStore {
                     return .found(page)
                 }
             } catch {
-                return error.code == .damaged ? .damaged : .unreadable
+                return error.code == .damaged ? .corrupt : .unreadable
             }
         }
     }
 
     func walked(_ page: WalkPage, after: Key?) -> WalkPage {
         var page = page
-        for index in page.entries.indices where damaged.contains(page.entries[index].key) {
+        for index in page.entries.indices where corrupt.contains(page.entries[index].key) {
             page.entries[index].version = .zero
         }
         walkCount.read(page, after: after)
@@ -215,7 +215,7 @@ struct PartitionStore: ReplicaStore {
             return nil  // The storage records the error. The tombstones stay.
         }
         let entries = page.entries.compactMap { entry -> WalkPage.Entry? in
-            guard let record = entry.record, record.isTombstone, !damaged.contains(entry.key) else { return nil }
+            guard let record = entry.record, record.isTombstone, !corrupt.contains(entry.key) else { return nil }
             return WalkPage.Entry(key: entry.key, version: record.version)
         }
         return WalkPage(entries: entries, next: page.reach)

@@ -9,7 +9,7 @@ final class Replicas {
     /// The recipients of the machines' other output. None of them may step a machine.
     struct Observers {
         var reply: (UInt64, Outcome) -> Void = { _, _ in }
-        var status: (Replica) -> Void = { _ in }
+        var status: (LocalReplica) -> Void = { _ in }
         var changes: (PartitionID) -> Void = { _ in }
         /// Receives the inputs of `stepAll`, for the system partition.
         var broadcast: (Input) -> Void = { _ in }
@@ -22,7 +22,7 @@ final class Replicas {
 
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
-    private static let meetingMilliseconds: UInt64 = 1_000
+    private static let firstConnectionMilliseconds: UInt64 = 1_000
     /// Machines also retry on their timers, so further continuations can be dropped.
     private static let maximumContinuations = 8_192
     private static let maximumAttempts = 4
@@ -35,7 +35,7 @@ final class Replicas {
     private let peers: Peers
     private let scanBudget: ScanBudget
     private var observers = Observers()
-    private var slots: [Replica?]
+    private var slots: [LocalReplica?]
     private var output = Output()
     private var touched: [Int] = []
     private var isTouched: [Bool]
@@ -47,7 +47,7 @@ final class Replicas {
     private var delivering: [Addressed] = []
     /// Steps that skipped a slow read, and continue when it has finished.
     private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
-    private var unmetDeadline: UInt64?
+    private var firstConnectionDeadline: UInt64?
     private var isDiskFull = false
     private var fullNodes: [NodeID] = []
     private var leavers: [NodeID] = []
@@ -62,11 +62,11 @@ final class Replicas {
     }
 
     /// `nil` if this node has no machine for the partition, or there is no such partition.
-    subscript(partition: PartitionID) -> Replica? {
+    subscript(partition: PartitionID) -> LocalReplica? {
         Int(partition.rawValue) < slots.count ? slots[Int(partition.rawValue)] : nil
     }
 
-    var all: [Replica] { slots.compactMap { $0 } }
+    var all: [LocalReplica] { slots.compactMap { $0 } }
     var partitions: [PartitionID] { slots.indices.map { PartitionID(UInt16($0)) } }
     var droppedAcknowledgements: UInt64 { gate.dropped }
 
@@ -75,7 +75,7 @@ final class Replicas {
     /// Creates the machine of every partition that this node is or was a replica of.
     func start(_ observers: Observers) {
         self.observers = observers
-        unmetDeadline = context.now + Self.meetingMilliseconds
+        firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
         for partition in partitions where context.storage.state(of: partition) != .empty { _ = create(partition) }
         for partition in context.storage.changedPartitions { step(partition, .corrupt) }
         if let map = cluster.map { install(map) }
@@ -88,7 +88,7 @@ final class Replicas {
         for replica in all { replica.verifyReads(verifiesReads) }
         for replica in all { replica.transferLogs(transfersLogs) }
         for replica in all { replica.sendMarkers(sendsMarkers) }
-        unmetDeadline = context.now + Self.meetingMilliseconds
+        firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
             step(partition, .membership(membership))
@@ -135,9 +135,9 @@ final class Replicas {
         stepAll(.peerLost(peer))
     }
 
-    func giveUpUnmetPeers() {
-        guard let deadline = unmetDeadline, context.now >= deadline else { return }
-        unmetDeadline = nil
+    func giveUpOnUnconnectedPeers() {
+        guard let deadline = firstConnectionDeadline, context.now >= deadline else { return }
+        firstConnectionDeadline = nil
         for peer in unconnectedPeers { lose(peer) }
     }
 
@@ -149,7 +149,7 @@ final class Replicas {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
     }
 
-    private func create(_ partition: PartitionID) -> Replica? {
+    private func create(_ partition: PartitionID) -> LocalReplica? {
         let (index, identity) = (Int(partition.rawValue), cluster.identity)
         guard index < slots.count, identity.node != NodeID(0) else { return nil }
         let store = PartitionStore(
@@ -164,12 +164,12 @@ final class Replicas {
         machine.transfersLogs = transfersLogs
         machine.sendsMarkers = sendsMarkers
         machine.fullNodes = fullNodes
-        let replica = Replica(machine: machine, store: store)
+        let replica = LocalReplica(machine: machine, store: store)
         slots[index] = replica
         observers.status(replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
         if !leavers.isEmpty { step(partition, .leaving(leavers)) }
-        if unmetDeadline == nil {
+        if firstConnectionDeadline == nil {
             for peer in unconnectedPeers { step(partition, .peerLost(peer)) }
         }
         return replica
@@ -197,9 +197,9 @@ final class Replicas {
         observers.broadcast(input)
     }
 
-    /// Audits one page, or returns the reads that have to finish first.
-    func audit(_ replica: Replica) -> [Fetch] {
-        run(replica, .continueAudit)
+    /// Checks one page, or returns the reads that have to finish first.
+    func checkIntegrity(_ replica: LocalReplica) -> [Fetch] {
+        run(replica, .continueIntegrityCheck)
         return context.prefetcher.takeMisses()
     }
 
@@ -220,7 +220,7 @@ final class Replicas {
         continuations.append((partition, next, attempt + 1), in: partition, after: fetches)
     }
 
-    private func run(_ replica: Replica, _ input: Input) {
+    private func run(_ replica: LocalReplica, _ input: Input) {
         guard context.storage.failure == nil else { return }
         let before: UInt64 = context.storage.appended
         replica.step(input, now: context.now, into: &output)

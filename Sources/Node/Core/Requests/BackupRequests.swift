@@ -10,15 +10,15 @@ final class BackupRequests {
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
-    private let auditor: Auditor
+    private let integrityChecker: IntegrityChecker
     /// The partitions that may have active scans.
     private var scanned: Set<PartitionID> = []
 
-    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
+    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, integrityChecker: IntegrityChecker) {
         self.context = context
         self.replicas = replicas
         self.operations = operations
-        self.auditor = auditor
+        self.integrityChecker = integrityChecker
         // With little memory, a few scans that can finish are better than many that overflow.
         maximumScans = min(max(context.settings.backupBytes / PartitionMachine.backupScanBytes, 2), 8)
         scanBytes = min(context.settings.backupBytes / maximumScans, PartitionMachine.backupScanBytes)
@@ -36,17 +36,17 @@ final class BackupRequests {
         let share = rank.exhaustedShare(of: running, limit: maximumScans)
         let mayBegin = running.count < maximumScans && share == nil
         scanned.insert(partition)
-        var (reply, damaged) = replica.backUp(
+        var (reply, corrupt) = replica.backUp(
             request, newScanBytes: mayBegin ? scanBytes : nil, now: context.now, wall: context.wall)
         if reply.state == .busy, let lowest = (share ?? running).min(), rank.displaces(lowest) {
             dropScan(lowest)
-            (reply, damaged) = replica.backUp(request, newScanBytes: scanBytes, now: context.now, wall: context.wall)
+            (reply, corrupt) = replica.backUp(request, newScanBytes: scanBytes, now: context.now, wall: context.wall)
         }
         // The sender polls, so nothing has to wait for the reads that the step has started.
         _ = context.prefetcher.takeMisses()
-        if let damaged {
+        if let corrupt {
             let error = StorageError(.damaged, "a backup found a corrupt record")
-            auditor.foundDamaged(partition, damaged, error, isCurrent: true)
+            integrityChecker.foundCorrupt(partition, corrupt, error, isCurrent: true)
         }
         guard reply.state == .complete else { return completion(.backup(reply)) }
         // The barrier of a listing is never retried or forwarded, so it passes under the scan's ballot or not at all.

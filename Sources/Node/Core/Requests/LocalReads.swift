@@ -37,7 +37,7 @@ final class LocalReads {
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
-    private let auditor: Auditor
+    private let integrityChecker: IntegrityChecker
     private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
     /// The pages that wait for a later turn, oldest first.
     private var postponed: [Job] = []
@@ -47,11 +47,11 @@ final class LocalReads {
     /// When the last turn that scanned a page began.
     private var pageTurn: UInt64?
 
-    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
+    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, integrityChecker: IntegrityChecker) {
         self.context = context
         self.replicas = replicas
         self.operations = operations
-        self.auditor = auditor
+        self.integrityChecker = integrityChecker
     }
 
     func read(_ partition: PartitionID, _ key: Key, completion: @escaping (Result<Record?, StorageError>) -> Void) {
@@ -214,7 +214,9 @@ final class LocalReads {
         for (partition, error) in page.failures {
             context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
-        for (partition, key, error) in page.damaged { auditor.foundDamaged(partition, key, error, isCurrent: true) }
+        for (partition, key, error) in page.corrupt {
+            integrityChecker.foundCorrupt(partition, key, error, isCurrent: true)
+        }
         return page
     }
 }

@@ -32,7 +32,7 @@ final class OperationRunner {
     /// backlog does not delay the queue.
     private var searched: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
-    private var closure: Refusal?
+    private var shutdownRejection: Refusal?
     /// When this node last received a client operation, or a client's record from another leader.
     private(set) var servedAt: UInt64 = 0
     private(set) var counters = CoreCounters()
@@ -58,7 +58,7 @@ final class OperationRunner {
     func noteClientTraffic() { servedAt = now }
     var acceptsReclaimNotes: Bool { disk.acceptsNotes }
     var level: Int { cluster.level }
-    func close(with refusal: Refusal) { closure = refusal }
+    func close(with refusal: Refusal) { shutdownRejection = refusal }
 
     func lacksSpace(in partition: PartitionID) -> Bool {
         disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
@@ -87,7 +87,7 @@ final class OperationRunner {
             partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
             stage: .atMachine)
         if let refusal = admission() {
-            return deliver(Router.Ending(pending, .refused(refusal)), by: nil)
+            return deliver(Router.FinishedOperation(pending, .refused(refusal)), by: nil)
         }
         route(peers.newID(), pending)
     }
@@ -95,11 +95,11 @@ final class OperationRunner {
     /// Starts the operations of a client's batch.
     func begin(
         _ operations: [(id: Int, operation: Operation)], deadline: UInt64,
-        completion: @escaping @Sendable (Int, Answer) -> Void
+        completion: @escaping @Sendable (Int, OperationResult) -> Void
     ) {
         for (id, operation) in operations {
             guard let partition = operation.key?.partition(of: context.settings.partitions) else {
-                completion(id, Answer(outcome: .refused(.failed), leader: nil))
+                completion(id, OperationResult(outcome: .refused(.failed), leader: nil))
                 continue
             }
             begin(partition, operation, deadline: deadline, from: .batch(completion, id: id))
@@ -135,7 +135,7 @@ final class OperationRunner {
 
     private func admission() -> Refusal? {
         if context.storage.failure != nil || cluster.refusal != nil { return .failed }
-        if let closure { return closure }
+        if let shutdownRejection { return shutdownRejection }
         return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
     }
 
@@ -253,14 +253,14 @@ final class OperationRunner {
         }
     }
 
-    private func deliver(_ ending: Router.Ending, by leader: NodeID?) {
+    private func deliver(_ ending: Router.FinishedOperation, by leader: NodeID?) {
         switch ending.operation.origin {
         case .client(let completion):
             countTraffic(ending)
-            completion(Answer(outcome: ending.outcome, leader: cluster.name(of: leader)))
+            completion(OperationResult(outcome: ending.outcome, leader: cluster.name(of: leader)))
         case .batch(let completion, let id):
             countTraffic(ending)
-            completion(id, Answer(outcome: ending.outcome, leader: cluster.name(of: leader)))
+            completion(id, OperationResult(outcome: ending.outcome, leader: cluster.name(of: leader)))
         case .listing(let completion):
             if case .get(let key) = ending.operation.operation, expiring.remove(key) == nil { searched.remove(key) }
             completion(ending.outcome)
@@ -285,7 +285,7 @@ final class OperationRunner {
         default: return
         }
         // A node that is stopping rejects operations on purpose.
-        if closure == nil { outcomes.note(failed: pending, outcome, from: leader) }
+        if shutdownRejection == nil { outcomes.note(failed: pending, outcome, from: leader) }
     }
 
     /// Counts the requests of a front end that does not submit them as operations.
@@ -296,7 +296,7 @@ final class OperationRunner {
         traffic.unknown += other.unknown
     }
 
-    private func countTraffic(_ ending: Router.Ending) {
+    private func countTraffic(_ ending: Router.FinishedOperation) {
         let step = Traffic.step(of: now - min(ending.operation.begunAt, now))
         switch ending.outcome {
         case .refused: traffic.refused += 1
@@ -321,7 +321,7 @@ final class OperationRunner {
                     guard mayDeleteExpired(key, in: partition) else { continue }
                     expiring.insert(key)
                     readExpired(key, in: partition)
-                } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.refusesWrites {
+                } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.rejectsWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
                     // it with a read, at doubling intervals, and ignore the reply.
                     reminders += 1
@@ -342,7 +342,7 @@ final class OperationRunner {
 
     private func mayDeleteExpired(_ key: Key, in partition: PartitionID) -> Bool {
         guard !expiring.contains(key), !searched.contains(key) else { return false }
-        return replicas[partition]?.machine.isSynced == true && !disk.refusesWrites
+        return replicas[partition]?.machine.isSynced == true && !disk.rejectsWrites
     }
 
     /// The leader reads the key, which turns an expired value into a tombstone.

@@ -7,7 +7,7 @@ enum PageBounds {
     static let entriesLookedAt = 4_096
     /// The maximum number of corrupt records that one page skips, because a leader queries all replicas for each of
     /// them.
-    static let damagedRecords = 64
+    static let corruptRecords = 64
 
     /// How many values of these lengths fit into one page: at least one, if there is any.
     static func fitting(_ lengths: some Sequence<Int>) -> Int {

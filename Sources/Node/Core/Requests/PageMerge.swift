@@ -31,7 +31,7 @@ struct PageMerge {
     /// Partitions that could not be read completely. Omitting a corrupt record would imply that its key does not exist,
     /// so its partition is incomplete until the record has been repaired.
     private(set) var incomplete: [PartitionID] = []
-    private(set) var damaged: [(partition: PartitionID, key: Key, error: StorageError)] = []
+    private(set) var corrupt: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
     /// Unless `mayBlock` is set, slow reads are prefetched instead. The page is invalid if the prefetcher has misses.
@@ -51,7 +51,7 @@ struct PageMerge {
         var valueBytes = 0
         for examined in 0..<maximumEntries {
             guard examined == 0 || examined + purgedKeys < maximumEntries else { break }
-            guard entries.count + missedValues < request.limit, damaged.count < PageBounds.damagedRecords,
+            guard entries.count + missedValues < request.limit, corrupt.count < PageBounds.corruptRecords,
                 // The sizes of missed values are unknown, so only a few more are fetched than are known to fit.
                 missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
@@ -130,7 +130,7 @@ struct PageMerge {
     private mutating func fail(_ partition: PartitionID, _ key: Key?, _ error: StorageError) {
         if !incomplete.contains(partition) { incomplete.append(partition) }
         if let key, error.code == .damaged {
-            damaged.append((partition, key, error))
+            corrupt.append((partition, key, error))
         } else {
             failures.append((partition, error))
         }

@@ -21,9 +21,9 @@ struct PendingOperation {
 
     /// The recipient of the outcome.
     enum Origin {
-        case client(@Sendable (Answer) -> Void)
+        case client(@Sendable (OperationResult) -> Void)
         /// A client, for one operation of its batch.
-        case batch(@Sendable (Int, Answer) -> Void, id: Int)
+        case batch(@Sendable (Int, OperationResult) -> Void, id: Int)
         /// A peer, which sent the request with this ID.
         case peer(NodeID, id: UInt64)
         /// A peer without a link to the leader.

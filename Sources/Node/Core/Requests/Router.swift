@@ -29,7 +29,7 @@ struct Router {
     }
 
     /// Not a tuple, because large ones are copied through the runtime.
-    struct Ending {
+    struct FinishedOperation {
         let operation: PendingOperation
         let outcome: Outcome
 
@@ -166,11 +166,13 @@ struct Router {
 
     /// Handles an outcome from a peer, or from this node if `node` is `nil`. Returns `nil` if the outcome is stale or
     /// the operation will be retried.
-    mutating func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID?, in view: some RoutingView) -> Ending? {
+    mutating func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID?, in view: some RoutingView)
+        -> FinishedOperation?
+    {
         guard let index = operations.index(forKey: ID(id)) else { return nil }
         if let node, operations.values[index].stage != .forwarded(node) { return nil }
         guard case .refused(let refusal) = outcome, !operations.values[index].origin.isForLeader else {
-            return Ending(operations.remove(at: index).value, outcome)
+            return FinishedOperation(operations.remove(at: index).value, outcome)
         }
         if mayRetry(id, refusal, from: node, in: view) {
             wait(id, now: view.now)
@@ -179,13 +181,13 @@ struct Router {
         guard let operation = operations.removeValue(forKey: ID(id)) else { return nil }
         switch refusal {
         case .notLeader, .electing:
-            return Ending(operation, .refused(Self.missingQuorum(for: operation, in: view) ?? refusal))
-        default: return Ending(operation, outcome)
+            return FinishedOperation(operation, .refused(Self.missingQuorum(for: operation, in: view) ?? refusal))
+        default: return FinishedOperation(operation, outcome)
         }
     }
 
     /// Ends an operation that has timed out. If a machine has it, cancel it there first.
-    mutating func expire(_ id: UInt64, in view: some RoutingView) -> Ending? {
+    mutating func expire(_ id: UInt64, in view: some RoutingView) -> FinishedOperation? {
         guard let operation = operations[ID(id)] else { return nil }
         switch operation.stage {
         case .waiting where operation.awaitsFlush:
@@ -201,15 +203,17 @@ struct Router {
     }
 
     /// Ends an operation without its machine. The outcome of a write that may have been proposed is unknown.
-    mutating func abandon(_ id: UInt64, _ refusal: Refusal, in view: some RoutingView) -> Ending? {
+    mutating func abandon(_ id: UInt64, _ refusal: Refusal, in view: some RoutingView) -> FinishedOperation? {
         guard let pending = operations.removeValue(forKey: ID(id)) else { return nil }
-        guard pending.operation.isWrite, pending.stage.mayBeProposed else { return Ending(pending, .refused(refusal)) }
-        return Ending(pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
+        guard pending.operation.isWrite, pending.stage.mayBeProposed else {
+            return FinishedOperation(pending, .refused(refusal))
+        }
+        return FinishedOperation(pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
     }
 
     /// Handles a broken link to a peer. Reads are retried; writes may or may not have been applied.
-    mutating func lose(_ node: NodeID, in view: some RoutingView) -> [Ending] {
-        var endings: [Ending] = []
+    mutating func lose(_ node: NodeID, in view: some RoutingView) -> [FinishedOperation] {
+        var endings: [FinishedOperation] = []
         for id in ids(where: { $0.stage == .forwarded(node) }) {
             if operations[ID(id)]?.operation.isWrite == false {
                 wait(id, now: view.now)
@@ -229,11 +233,11 @@ struct Router {
         case .notLeader(let leader):
             let partition = operation.partition
             // A hint is useless when it names the node that just rejected the operation, or this node.
-            let leadsNowhere = leader == node || leader == view.me
-            if let node, let leader, !leadsNowhere, !view.isConnected(leader) {
+            let isUselessHint = leader == node || leader == view.me
+            if let node, let leader, !isUselessHint, !view.isConnected(leader) {
                 detours.note(node, knowsLeaderOf: Int(partition.rawValue), now: view.now)
             }
-            note(leader: leadsNowhere ? Self.member(of: partition, after: node, in: view) : leader, of: partition)
+            note(leader: isUselessHint ? Self.member(of: partition, after: node, in: view) : leader, of: partition)
             return true
         case .electing:
             return true

@@ -83,7 +83,7 @@ final class WriteTraces {
 
     func begin(
         _ operation: Operation, in partition: PartitionID, deadline: UInt64, core: NodeCore,
-        completion: @escaping @Sendable (Answer, WritePath?) -> Void
+        completion: @escaping @Sendable (OperationResult, WritePath?) -> Void
     ) {
         let members = core.cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let trace = WriteTrace(

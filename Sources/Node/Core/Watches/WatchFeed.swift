@@ -93,7 +93,7 @@ final class WatchFeed {
         } else {
             hasCaughtUp = backlogged.remove(poll.node) != nil
         }
-        if WaitingWatch.mayBeFull(response.changes) { backlogged.insert(poll.node) }
+        if PendingWatchPoll.mayBeFull(response.changes) { backlogged.insert(poll.node) }
         generations[poll.node, default: 0] += 1
         due.insert(poll.node)
         mayEndSoon = scope.isKey && !response.changes.isEmpty

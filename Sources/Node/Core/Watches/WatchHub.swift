@@ -34,7 +34,7 @@ final class WatchHub {
     let memory = ChangeBatch.Memory()
     private let limits: Limits
     private var watchers: [Int: Watcher] = [:]
-    private var audiences: [Int: FeedAudience] = [:]
+    private var audiences: [Int: FeedWatchers] = [:]
     private var feeds: [WatchScope: Int] = [:]
     private var newFeeds: [WatchFeed] = []
     /// The watchers that may need a poll or a delivery.
@@ -63,7 +63,7 @@ final class WatchHub {
                 shared == scope ? start : WatchCursor(cluster: start.cluster, partitions: start.versions.count)
             let feed = WatchFeed(id: id, scope: shared, from: cursor)
             feeds[shared] = id
-            audiences[id] = FeedAudience(feed)
+            audiences[id] = FeedWatchers(feed)
             newFeeds.append(feed)
         }
         guard let audience = feeds[shared].flatMap({ audiences[$0] }) else { return }
@@ -149,7 +149,7 @@ final class WatchHub {
         }
     }
 
-    private func distribute(_ response: WatchPoll.Response, to audience: FeedAudience, now: UInt64) {
+    private func distribute(_ response: WatchPoll.Response, to audience: FeedWatchers, now: UInt64) {
         if !response.gaps.isEmpty { for watcher in audience.all { watcher.note(gaps: response.gaps, now: now) } }
         audience.distribute(response.changes) { changes, watchers in
             let batch = ChangeBatch(changes, in: memory)

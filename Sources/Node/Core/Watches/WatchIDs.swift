@@ -19,7 +19,7 @@ package struct WatchIDs: Sendable {
 
     /// Must also be called every few seconds while the cursor is unchanged. O(partitions) for the first watcher that
     /// reaches a position, and O(1) for the other watchers of its feed.
-    package mutating func encode(positionAfter news: WatchNews) -> ID {
+    package mutating func encode(positionAfter news: WatchReport) -> ID {
         guard let shared = news.ids else { return own.encode(news.cursor, reader: reader, on: node) }
         own = CursorEncoder()
         return shared.encoders.locked { [reader, node] in

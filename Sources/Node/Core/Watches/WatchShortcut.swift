@@ -10,9 +10,9 @@ package struct WatchShortcut: Sendable {
     let loop: any EventLoop
     /// Called on `loop`, and only while the watch's task is waiting for a report. If it returns `false`, the report
     /// goes to the task.
-    package var take: @Sendable (WatchNews) -> Bool
+    package var take: @Sendable (WatchReport) -> Bool
 
-    package init(on loop: any EventLoop, take: @escaping @Sendable (WatchNews) -> Bool) {
+    package init(on loop: any EventLoop, take: @escaping @Sendable (WatchReport) -> Bool) {
         self.loop = loop
         self.take = take
     }

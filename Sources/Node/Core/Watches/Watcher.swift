@@ -16,11 +16,11 @@ final class Watcher {
         /// The position before the batches.
         let start: WatchCursor
         /// The state after the batches.
-        let news: WatchNews
+        let news: WatchReport
 
         /// The whole delivery as one report.
-        var report: WatchNews {
-            var report: WatchNews = news
+        var report: WatchReport {
+            var report: WatchReport = news
             report.changes = batches.count == 1 ? batches[0].changes : batches.flatMap(\.changes)
             return report
         }
@@ -164,7 +164,7 @@ final class Watcher {
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
         var isUseful: Bool = !response.changes.isEmpty
         for (index, version) in response.reached { detached[index] = version }
-        if WaitingWatch.mayBeFull(response.changes) { return true }
+        if PendingWatchPoll.mayBeFull(response.changes) { return true }
         for index in poll.confirmed(by: response) {
             guard let own = response.reached[index], let shared = feed.cursor.versions[index], own >= shared else {
                 continue
@@ -192,7 +192,7 @@ final class Watcher {
             gap = nil
             broken = []
         }
-        var news = WatchNews(isReset: isReset, cursor: gap?.cursor ?? cursor)
+        var news = WatchReport(isReset: isReset, cursor: gap?.cursor ?? cursor)
         news.isBehind = isBehind
         if isAttached, gap == nil { news.ids = feed.ids }
         wasBehind = news.isBehind

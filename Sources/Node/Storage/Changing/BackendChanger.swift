@@ -36,15 +36,15 @@ package final class BackendChanger: Sendable {
         package var isIdle = false
         /// The names of the metadata in the node's scope, apart from the storage's own.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
-        /// See `DataFolder.removeLeftovers`.
-        package var findLeftover: @Sendable (String) throws(StorageError) -> DataFolder.Leftover?
+        /// See `DataDirectory.removeLeftovers`.
+        package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.
         package var notify: @Sendable (BackendChange) -> Void = { _ in }
         var limits = LiveCopy.stepLimits
 
         package init(
             partitions: Int, metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
-            findLeftover: @escaping @Sendable (String) throws(StorageError) -> DataFolder.Leftover?
+            findLeftover: @escaping @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         ) {
             self.partitions = partitions
             self.metadataNames = metadataNames
@@ -65,24 +65,24 @@ package final class BackendChanger: Sendable {
     private static let stopped = StorageError(.closed, "the process is stopping")
 
     package let backend: ChangingBackend
-    private let folder: DataFolder
+    private let directory: DataDirectory
     private let settings: Settings
     private let state: Monitor<State>
     private let thread = Mutex<WorkerThread?>(nil)
 
     /// - Parameters:
-    ///   - opened: the backend in `folder.backendPath`, which `current` describes.
+    ///   - opened: the backend in `directory.backendPath`, which `current` describes.
     ///   - target: the backend to change to, if any. An interrupted change is completed in either case.
     package init(
-        _ opened: any StorageBackend, as current: Choice, changingTo target: Choice?, in folder: DataFolder,
+        _ opened: any StorageBackend, as current: Choice, changingTo target: Choice?, in directory: DataDirectory,
         settings: Settings
     ) {
         backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.isIdle) {
-            folder.currentMark.level
+            directory.currentMark.level
         }
-        self.folder = folder
+        self.directory = directory
         self.settings = settings
-        let target = target ?? (folder.awaitsSecondCopy ? current : nil)
+        let target = target ?? (directory.awaitsSecondCopy ? current : nil)
         let change = target.map { BackendChange(id: Clocks.wallMilliseconds(), from: current.name, to: $0.name) }
         state = Monitor(State(current: current, target: target, change: change))
     }
@@ -138,8 +138,8 @@ package final class BackendChanger: Sendable {
             let isCompaction = change?.isCompaction != false
             if backend.capabilities.durable || !isCompaction {
                 let space = try SpaceCheck(
-                    folder: folder, reserveBytes: settings.reserveBytes, isCompaction: isCompaction)
-                if !folder.currentMark.isStaged { try move(to: target, space, percents: 0..<50) }
+                    directory: directory, reserveBytes: settings.reserveBytes, isCompaction: isCompaction)
+                if !directory.currentMark.isStaged { try move(to: target, space, percents: 0..<50) }
                 try move(to: target, space, percents: 50..<100)
             }
             let after = try backend.statistics().bytesOnDisk
@@ -147,7 +147,7 @@ package final class BackendChanger: Sendable {
         } catch {
             guard !state.look({ $0.isStopping }) else { return }
             // A failed compaction is not retried, unless it has left the data in the staging directory.
-            let isInPlace = !folder.awaitsSecondCopy && isCurrent(target)
+            let isInPlace = !directory.awaitsSecondCopy && isCurrent(target)
             report(targetRemains: !isInPlace) { ($0.state, $0.error) = (.failed, error.description) }
         }
     }
@@ -171,7 +171,7 @@ package final class BackendChanger: Sendable {
         guard try !backend.dropCopy().isNeeded else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
         }
-        try folder.removeLeftovers(find: settings.findLeftover)
+        try directory.removeLeftovers(find: settings.findLeftover)
         let previous: any StorageBackend
         do throws(StorageError) {
             guard try beginCopy(to: target, space) else { return try stayOnNamedStore() }
@@ -187,14 +187,14 @@ package final class BackendChanger: Sendable {
 
     /// Ends a change whose target is the store that is already in use.
     private func stayOnNamedStore() throws(StorageError) {
-        guard folder.awaitsSecondCopy else {
+        guard directory.awaitsSecondCopy else {
             throw StorageError(
                 .unsupported,
                 "the backend keeps its data outside its directory, so a compaction has no second store to copy it to; "
                     + "use the tools of that store")
         }
-        try folder.skipSecondCopy()
-        try folder.removeLeftovers(find: settings.findLeftover)
+        try directory.skipSecondCopy()
+        try directory.removeLeftovers(find: settings.findLeftover)
     }
 
     /// Opens and claims the store for a copy.
@@ -214,7 +214,7 @@ package final class BackendChanger: Sendable {
                 isOwn = true
                 // An interrupted copy has left records that may have been deleted since.
                 if !isEmpty { try copy.apply((0..<settings.partitions).map { .wipe(PartitionID(UInt16($0))) }) }
-                try ownership.claim(for: folder.identity)
+                try ownership.claim(for: directory.identity)
                 return copy
             }
         } catch {
@@ -230,7 +230,7 @@ package final class BackendChanger: Sendable {
     private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
         // The source is read first. If it has already served, a store that has not served cannot be the same store.
         let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
-        let found: StoreOwnership.Content = try ownership.check(for: folder.identity)
+        let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }
         if isCurrent(target) { return nil }
         guard sourceHasServed, !found.hasServed else { throw StoreOwnership.notEmpty }
@@ -241,13 +241,13 @@ package final class BackendChanger: Sendable {
     /// - Returns: `false` if there is no second store. See `openCopy`.
     private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> Bool {
         try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
-        let path = try folder.makeCopyPath()
+        let path = try directory.makeCopyPath()
         guard let copy = try openCopy(to: target, in: path) else { return false }
         try backend.beginCopy(to: copy, partitions: settings.partitions, limits: settings.limits)
         guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
-        try folder.requireRoom(forCopyIn: path, of: target.files, replacing: current.files)
+        try directory.requireSpace(forCopyIn: path, of: target.files, replacing: current.files)
         return true
     }
 
@@ -266,7 +266,7 @@ package final class BackendChanger: Sendable {
             state.look { $0.change?.percent = percents.lowerBound + Int(share * Double(percents.count - 1)) }
             if stage == .copied {
                 try backend.reopenCopy { () throws(StorageError) in
-                    try target.open(folder.moveCopyToSparePlace(target.files))
+                    try target.open(directory.moveCopyToSparePlace(target.files))
                 }
             } else if stage == .verified {
                 if let previous = try switchOver(to: target, space) { return previous }
@@ -277,13 +277,13 @@ package final class BackendChanger: Sendable {
     }
 
     private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
-        if !folder.currentMark.isStaged {
+        if !directory.currentMark.isStaged {
             // The second copy is as large as the first, and gets the space of the original.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
             try space.require(size - min(size, backend.statistics().bytesOnDisk))
         }
         return try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
-            try folder.switchPlace(toBackend: target.type)
+            try directory.switchPlace(toBackend: target.type)
         }
     }
 
@@ -296,6 +296,6 @@ package final class BackendChanger: Sendable {
             // A backend that has failed cannot delete itself. Its files are removed as leftovers.
             try unused?.close()
         }
-        try folder.removeLeftovers(find: find)
+        try directory.removeLeftovers(find: find)
     }
 }

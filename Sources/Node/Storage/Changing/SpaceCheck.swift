@@ -8,16 +8,16 @@ struct SpaceCheck {
     private static let sampledRecords = 64
     private static let sampledBytes: UInt64 = 16 << 20
 
-    private let folder: DataFolder
+    private let directory: DataDirectory
     private let reserveBytes: UInt64
 
     /// A compaction may use the disk reserve. For a backend that neither shrinks nor reports its reusable space, that
     /// is the only way in which deletes make the node accept writes again. The margin of `require` keeps it from
     /// pushing other writes into the ballast or the journal's reserve.
     /// - Parameter reserveBytes: `limits.disk_reserve_bytes`.
-    init(folder: DataFolder, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
-        let volume = try folder.disk.room(in: folder.path).total
-        self.folder = folder
+    init(directory: DataDirectory, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
+        let volume = try directory.disk.space(in: directory.path).total
+        self.directory = directory
         self.reserveBytes = isCompaction ? 0 : Reserves.disk(configured: reserveBytes, volume: volume)
     }
 
@@ -42,16 +42,16 @@ struct SpaceCheck {
 
     /// - Throws: `.full` unless `bytes` more can be written with a margin above the reserve.
     func require(_ bytes: UInt64) throws(StorageError) {
-        let room = try folder.disk.room(in: folder.path)
-        let needed = min(bytes, 1 << 62) + reserveBytes + min(64 << 20, room.total / 16)
-        guard room.bytes >= needed else {
+        let space = try directory.disk.space(in: directory.path)
+        let needed = min(bytes, 1 << 62) + reserveBytes + min(64 << 20, space.total / 16)
+        guard space.bytes >= needed else {
             throw StorageError(
                 .full,
-                "the copy needs at least \(((needed - room.bytes) >> 20) + 1) MiB more free disk space; free some",
-                path: folder.path)
+                "the copy needs at least \(((needed - space.bytes) >> 20) + 1) MiB more free disk space; free some",
+                path: directory.path)
         }
-        guard room.files >= Self.spareFiles else {
-            throw StorageError(.full, "the disk has too few free inodes for the copy; free some", path: folder.path)
+        guard space.files >= Self.spareFiles else {
+            throw StorageError(.full, "the disk has too few free inodes for the copy; free some", path: directory.path)
         }
     }
 }

@@ -45,9 +45,9 @@ package struct FreeSpace: Hashable, Sendable {
         let unallocated = usable - ballast / 4 + (ballast - usedBallast)
         // A frame goes either into an existing file or into a new one.
         let withoutReserve = max(unallocated, allocated - reserveCapacity / 7 + min(unallocated, 0))
-        let room = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
+        let capacity = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
         // Only deletes free the space to flush these values, and a large number of them also needs the ordinary
         // segments.
-        return min(room - unwritten, max(reserveCapacity - takenWhileFull, usable / 2 - unflushed))
+        return min(capacity - unwritten, max(reserveCapacity - takenWhileFull, usable / 2 - unflushed))
     }
 }

@@ -61,7 +61,7 @@ package struct SpacePolicy: Hashable, Sendable {
     /// Whether half of the ballast is used up, so that the rest is for deletes.
     package var takesDeletesOnly = false
     /// `nil` if the disk does not report its size, or if the write is too small for that to matter.
-    package var room: FreeSpace?
+    package var space: FreeSpace?
 
     /// Whether a leader may propose the write.
     package func decide(asLeader write: Write) -> Decision {
@@ -78,7 +78,7 @@ package struct SpacePolicy: Hashable, Sendable {
         if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
         if write.kind == .deletes { return .accept }
         if backlog != .below { return .delay }
-        return write.kind == .notes || room?.admits(write.bytes) != false ? .accept : .full
+        return write.kind == .notes || space?.admits(write.bytes) != false ? .accept : .full
     }
 
     /// Whether a follower may store records. It drops them otherwise, and the leader sends them again.
@@ -89,19 +89,19 @@ package struct SpacePolicy: Hashable, Sendable {
         guard bytes > 0 else { return .accept }
         if takesDeletesOnly { return .full }
         if backlog == .farOver { return .delay }
-        if room?.holds(bytes) != false { return .accept }
+        if space?.holds(bytes) != false { return .accept }
         return backlog == .over ? .delay : .full
     }
 
     /// Whether a full node may put this many bytes into its journal's reserve, to finish a write that is in flight.
     package func mayUseReserve(bytes: Int) -> Bool {
-        (disk == .low || disk == .blocked) && buffer == .below && bytes <= room?.journalBytesForValues ?? 0
+        (disk == .low || disk == .blocked) && buffer == .below && bytes <= space?.journalBytesForValues ?? 0
     }
 
     /// Whether a full node has space for a removal. The other half of the reserve is for those that other leaders have
     /// begun: a removal that followers drop would block the deletes of its partition.
     package func takesRemovals(_ bytes: Int) -> Bool {
-        guard disk == .low, let room else { return false }
-        return mayUseReserve(bytes: bytes + max(room.reserveCapacity, room.ballast) / 2)
+        guard disk == .low, let space else { return false }
+        return mayUseReserve(bytes: bytes + max(space.reserveCapacity, space.ballast) / 2)
     }
 }

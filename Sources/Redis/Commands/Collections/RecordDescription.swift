@@ -87,15 +87,15 @@ package struct RecordDescription: Hashable, Sendable {
 
     /// The start of the bytes. Binary data has escapes as in redis-cli.
     private static func text(_ bytes: Bytes) -> String {
-        let isCut = bytes.count > maximumTextBytes
+        let isTruncated = bytes.count > maximumTextBytes
         // The cut may fall inside a character.
-        let starts = (0...(isCut ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
+        let starts = (0...(isTruncated ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
         let text =
             starts.first { isUTF8($0) }?.text
             ?? bytes.prefix(maximumTextBytes).map { byte in
                 0x20..<0x7F ~= byte
                     ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
             }.joined()
-        return isCut ? text + "…" : text
+        return isTruncated ? text + "…" : text
     }
 }

@@ -94,14 +94,14 @@ package struct Entry: Hashable, Sendable {
         return try reader.sized()
     }
 
-    /// - Parameter cutKey: the full key, if its stored form is truncated.
-    func stored(cutKey: Bytes?) -> RecordSet.Value {
-        if type == .string, cutKey == nil, !Envelope.isPresent(in: payload) {
+    /// - Parameter fullKey: the full key, if its stored form is truncated.
+    func stored(fullKey: Bytes?) -> RecordSet.Value {
+        if type == .string, fullKey == nil, !Envelope.isPresent(in: payload) {
             return RecordSet.Value(payload, expiresAt: expiresAt)
         }
         var bytes = Envelope.header(kind: type.rawValue)
         bytes.reserveCapacity(payload.count + 48)
-        bytes.appendSized(cutKey ?? [])
+        bytes.appendSized(fullKey ?? [])
         if type != .string {
             bytes.appendCount(count)
             bytes.appendVarint(tree)

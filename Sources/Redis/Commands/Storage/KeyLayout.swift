@@ -5,7 +5,7 @@ import KVProtocols
 package struct KeyLayout: Hashable, Sendable {
     /// With the longest database name and space, a stored key stays within `Key.maximumLength`.
     private static let maximumEscapedLength = 400
-    private static let cutMarker = Array("%#".utf8)
+    private static let truncationMarker = Array("%#".utf8)
 
     /// `{NAME}`.
     package let prefix: Bytes
@@ -50,7 +50,7 @@ package struct KeyLayout: Hashable, Sendable {
 
     /// Appends the stored form of a Redis key to the prefix of its space.
     /// - Returns: the stored key, and whether it was truncated, in which case its value must hold the full key.
-    static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isCut: Bool) {
+    static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isTruncated: Bool) {
         var bytes = Bytes()
         bytes.reserveCapacity(space.count + min(key.count, maximumEscapedLength))
         bytes += space
@@ -58,7 +58,7 @@ package struct KeyLayout: Hashable, Sendable {
             bytes += key
             return (Key(unchecked: bytes), false)
         }
-        let cutLength = space.count + maximumEscapedLength - cutMarker.count - 2 * SHA256.byteCount
+        let cutLength = space.count + maximumEscapedLength - truncationMarker.count - 2 * SHA256.byteCount
         var (index, cut) = (0, bytes.count)
         while index < key.count, bytes.count <= space.count + maximumEscapedLength {
             let length = characterLength(in: key, at: index)
@@ -71,7 +71,7 @@ package struct KeyLayout: Hashable, Sendable {
             if bytes.count <= cutLength { cut = bytes.count }
         }
         guard bytes.count > space.count + maximumEscapedLength else { return (Key(unchecked: bytes), false) }
-        return (Key(unchecked: bytes[..<cut] + cutMarker + SHA256.hexadecimal(key).utf8), true)
+        return (Key(unchecked: bytes[..<cut] + truncationMarker + SHA256.hexadecimal(key).utf8), true)
     }
 
     /// The Redis key for the part of a stored key after its space; `nil` if it was truncated or is not escaped

@@ -68,7 +68,7 @@ package final class Keyspace {
     /// tree. An expired entry, or an empty collection other than a stream, deletes the key.
     /// - Parameter isAlwaysNew: reports the `new` event even if the key exists, as RENAME and COPY do in Redis.
     package func put(_ key: Bytes, _ entry: Entry, in database: Int, isAlwaysNew: Bool = false) throws {
-        let (name, isCut) = try name(of: key, in: database)
+        let (name, isTruncated) = try name(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
         let isBlind: Bool = try allowsBlindWrites && records.peek(name).map { Envelope.isPresent(in: $0.bytes) } != true
         let old = isBlind ? nil : try head(at: name)
@@ -85,7 +85,7 @@ package final class Keyspace {
         if !isKept { try reclaim(entry, at: name) }
         if old?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
         if isKept, entry.type != .string { try noteChange(of: key, in: database, type: entry.type) }
-        try records.put(name, isKept ? entry.stored(cutKey: isCut ? key : nil) : nil)
+        try records.put(name, isKept ? entry.stored(fullKey: isTruncated ? key : nil) : nil)
     }
 
     private func noteChange(of key: Bytes, in database: Int, type: ValueType) throws {
@@ -163,7 +163,7 @@ package final class Keyspace {
         return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
     }
 
-    private func name(of key: Bytes, in database: Int) throws -> (key: Key, isCut: Bool) {
+    private func name(of key: Bytes, in database: Int) throws -> (key: Key, isTruncated: Bool) {
         guard key.count <= CommandLimits.keyBytes else {
             throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
         }

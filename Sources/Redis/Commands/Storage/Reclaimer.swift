@@ -48,7 +48,7 @@ package struct Reclaimer {
 
     private mutating func deleteUnrecorded(in keyspace: Keyspace) throws {
         guard let task = unrecorded.tasks.last else { return }
-        if case .garbage = try judge(task, in: keyspace) {
+        if case .garbage = try classify(task, in: keyspace) {
             guard try deleteRecords(of: task, at: task.key(in: keyspace.layout), in: keyspace) else { return }
         }
         unrecorded.tasks.removeLast()
@@ -81,7 +81,7 @@ package struct Reclaimer {
         let records = keyspace.records
         // A record that is not a task may be a user's, or of a later format.
         guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
-        switch try judge(task, in: keyspace) {
+        switch try classify(task, in: keyspace) {
         case .obsolete: break
         case .early(let expiry):
             nextDue = min(nextDue ?? .max, expiry)
@@ -109,7 +109,7 @@ package struct Reclaimer {
         return progress == nil
     }
 
-    private enum Verdict {
+    private enum TaskStatus {
         case garbage
         case obsolete
         /// The collection has not expired yet.
@@ -117,7 +117,7 @@ package struct Reclaimer {
     }
 
     /// A restore can bring back the owner of a task's records, or shift its expiry.
-    private func judge(_ task: ReclaimTask, in keyspace: Keyspace) throws -> Verdict {
+    private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
         case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage

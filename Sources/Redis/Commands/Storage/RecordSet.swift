@@ -65,7 +65,7 @@ package final class RecordSet {
     package var limits: CommandLimits
     package let budget: RequestBudget
     /// Names records that the source vouches for, so that they are not compared.
-    package var isVouchedFor: ((Key) -> Bool)?
+    package var isComparisonExempt: ((Key) -> Bool)?
     private let source: any RecordSource
     private var scans: ChargedScans = ChargedScans()
     private var indices: [Key: Int] = [:]
@@ -142,7 +142,8 @@ package final class RecordSet {
     /// comparisons.
     func compareIfExpired(_ key: Key) throws {
         let index: Int = try load(key)
-        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten, isVouchedFor?(key) != true
+        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten,
+            isComparisonExempt?(key) != true
         else {
             return
         }
@@ -203,7 +204,9 @@ package final class RecordSet {
     }
 
     private func compare(_ index: Int) throws {
-        guard !slots[index].isCompared, !slots[index].isWritten, isVouchedFor?(keys[index]) != true else { return }
+        guard !slots[index].isCompared, !slots[index].isWritten, isComparisonExempt?(keys[index]) != true else {
+            return
+        }
         guard usage.compared - baseline.compared < limits.readRecords else {
             throw CommandAbort.overLimit("reads more than \(limits.readRecords) keys")
         }

@@ -6,7 +6,7 @@ package struct WriteSet {
     package typealias Write = (key: Key, value: RecordSet.Value?)
 
     /// A part that cannot be read or decoded.
-    package struct DamagedPart: Error {
+    package struct CorruptPart: Error {
         package let key: Key
         /// `nil` if it is absent.
         package let version: Version?
@@ -44,7 +44,7 @@ package struct WriteSet {
     }
 
     /// Reads the steps that a marker names. A part never changes, so any copy of it is current.
-    /// - Throws: `DamagedPart`, or the errors of the source.
+    /// - Throws: `CorruptPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         id = marker.id
         self.layout = layout
@@ -110,7 +110,7 @@ package struct WriteSet {
                 bytes += try reader.take(reader.remaining)
                 if step.parts >= count { step.writes = try decode(bytes) }
             } catch {
-                throw DamagedPart(key: name, version: record?.value == nil ? nil : record?.version)
+                throw CorruptPart(key: name, version: record?.value == nil ? nil : record?.version)
             }
         }
         return step

@@ -36,7 +36,7 @@ final class BlockedCommands {
         "the blocked commands of a read-only token are limited to \(readOnlyBytes) bytes at a listener; wait for fewer streams"
     )
 
-    private let courier: Courier
+    private let messageSender: MessageSender
     private let submit: (Submission) -> Void
     private var all: [UInt64: Blocked] = [:]
     private var chargedBytes: [String: Int] = [:]
@@ -44,8 +44,8 @@ final class BlockedCommands {
     private var nextExpiry = UInt64.max
     private var session: UInt64 = 0
 
-    init(_ courier: Courier, submit: @escaping (Submission) -> Void) {
-        self.courier = courier
+    init(_ messageSender: MessageSender, submit: @escaping (Submission) -> Void) {
+        self.messageSender = messageSender
         self.submit = submit
     }
 
@@ -55,7 +55,7 @@ final class BlockedCommands {
     /// Returns an ID for `cancel`.
     func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
         lastID += 1
-        let blocked = Blocked(request, id: lastID, now: courier.host.now, completion: completion)
+        let blocked = Blocked(request, id: lastID, now: messageSender.host.now, completion: completion)
         blocked.client = client
         all[lastID] = blocked
         attempt(blocked)
@@ -64,7 +64,7 @@ final class BlockedCommands {
 
     func cancel(_ id: UInt64) {
         remove(id)?.attempt?.cancel()
-        courier.cancelledWaiters.append(id)
+        messageSender.cancelledWaiters.append(id)
     }
 
     func interrupt(_ id: UInt64) {
@@ -73,7 +73,7 @@ final class BlockedCommands {
     }
 
     func wake(_ id: UInt64) {
-        guard let blocked = all[id] else { return courier.cancelledWaiters.append(id) }
+        guard let blocked = all[id] else { return messageSender.cancelledWaiters.append(id) }
         if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
     }
 
@@ -86,7 +86,7 @@ final class BlockedCommands {
     /// Ends the commands that have no attempt in progress, so that their clients can go to another node.
     func release() {
         for id in all.filter({ $0.value.attempt == nil }).keys.sorted() {
-            courier.cancelledWaiters.append(id)
+            messageSender.cancelledWaiters.append(id)
             remove(id)?.completion(.failed(.unavailable))
         }
     }
@@ -96,7 +96,7 @@ final class BlockedCommands {
             retry { now >= $0.expiresAt ?? .max }
             nextExpiry = all.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
         }
-        if nextExpiry != .max { courier.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
+        if nextExpiry != .max { messageSender.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
     }
 
     @discardableResult
@@ -123,11 +123,11 @@ final class BlockedCommands {
 
     /// A timeout is one last attempt, so that its null reply is true at a single moment, like any read.
     private func attempt(_ blocked: Blocked) {
-        let now = courier.host.now
+        let now = messageSender.host.now
         blocked.waiter.isLast = now >= blocked.expiresAt ?? .max
         blocked.request.waiter = blocked.waiter
         blocked.isWoken = false
-        let deadline = now + courier.settings.timeout
+        let deadline = now + messageSender.settings.timeout
         let submission = Submission(
             [blocked.request], from: blocked.client, deadline: deadline, finalDeadline: deadline + Self.patience
         ) {
@@ -158,7 +158,7 @@ final class BlockedCommands {
             return attempt(blocked)
         }
         remove(blocked.waiter.id)
-        if case .failed = completion { courier.cancelledWaiters.append(blocked.waiter.id) }
+        if case .failed = completion { messageSender.cancelledWaiters.append(blocked.waiter.id) }
         blocked.completion(completion)
     }
 }

@@ -45,14 +45,14 @@ package final class DatabaseClient {
     private static let rememberedSessions = 64
 
     package let subscriptions = Subscriptions()
-    package private(set) lazy var census: KeyCensus = KeyCensus(courier) { [unowned self] in
+    package private(set) lazy var census: KeyCensus = KeyCensus(messageSender) { [unowned self] in
         _ = enqueue([$0], from: ClientIdentity(), $1)
     }
     /// The database's listeners, as of the last poll; empty if that failed.
     package private(set) var listeners: [ListenerAddress] = []
     /// Called after each poll, when `listeners` is up to date.
     package var onPoll: () -> Void = {}
-    private let courier: Courier
+    private let messageSender: MessageSender
     private let reads: Lane
     private let writes: Lane
     private let barrier: SubscriptionBarrier
@@ -74,11 +74,11 @@ package final class DatabaseClient {
 
     /// - Parameter host: must outlive the client.
     package init(host: any ClientHost, settings: Settings) {
-        courier = Courier(host: host, settings: settings)
-        reads = Lane(courier, isForWrites: false)
-        writes = Lane(courier, isForWrites: true)
+        messageSender = MessageSender(host: host, settings: settings)
+        reads = Lane(messageSender, isForWrites: false)
+        writes = Lane(messageSender, isForWrites: true)
         barrier = SubscriptionBarrier(before: writes)
-        blocked = BlockedCommands(courier) { [reads, barrier] in
+        blocked = BlockedCommands(messageSender) { [reads, barrier] in
             if $0.requests[0].mayWrite { barrier.add($0) } else { reads.add($0) }
         }
     }
@@ -92,7 +92,7 @@ package final class DatabaseClient {
 
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
-    /// - Parameter requests: one that `travelsAlone`, or any number of others.
+    /// - Parameter requests: one that `mustBeSubmittedAlone`, or any number of others.
     package func submit(
         _ requests: [Request], from client: ClientIdentity = ClientIdentity(),
         completion: @escaping (Completion) -> Void
@@ -126,10 +126,11 @@ package final class DatabaseClient {
     /// - Parameter completion: called after the first success or timeout.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
         guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
-        let ticket: SubscriptionBarrier.Ticket = barrier.raise(until: courier.host.now + courier.settings.timeout / 3)
-        report(topics[...]) { [courier] in
+        let ticket: SubscriptionBarrier.Ticket = barrier.raise(
+            until: messageSender.host.now + messageSender.settings.timeout / 3)
+        report(topics[...]) { [messageSender] in
             ticket.isAnnounced = true
-            courier.host.schedule(after: 0)
+            messageSender.host.schedule(after: 0)
             completion()
         }
     }
@@ -152,14 +153,14 @@ package final class DatabaseClient {
     }
 
     package func advance() {
-        let now = courier.host.now
+        let now = messageSender.host.now
         blocked.advance(now: now)
         if isStopped { census.stop() } else { census.advance(now: now) }
         reads.advance(now: now)
         barrier.advance(now: now)
         writes.advance(now: now)
         guard let due = nextPoll, !isStopped else { return }
-        if now >= due { poll() } else { courier.host.schedule(after: due - now) }
+        if now >= due { poll() } else { messageSender.host.schedule(after: due - now) }
     }
 
     /// Stops polling, and fails the blocked commands. Call it repeatedly until `isIdle`.
@@ -171,7 +172,9 @@ package final class DatabaseClient {
     private func enqueue(
         _ requests: [Request], from client: ClientIdentity, _ completion: @escaping (Completion) -> Void
     ) -> Submission {
-        let (deadline, isWrite) = (courier.host.now + courier.settings.timeout, requests.contains(where: \.mayWrite))
+        let (deadline, isWrite) = (
+            messageSender.host.now + messageSender.settings.timeout, requests.contains(where: \.mayWrite)
+        )
         let submission = Submission(
             requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
             completion: completion)
@@ -184,14 +187,15 @@ package final class DatabaseClient {
     private func poll() {
         nextPoll = nil
         let poll = Poll(
-            session: session, received: receivedEvents, address: courier.settings.address, resumesAfter: resumesAfter)
-        courier.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
+            session: session, received: receivedEvents, address: messageSender.settings.address,
+            resumesAfter: resumesAfter)
+        messageSender.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
             defer {
-                courier.host.schedule(after: 0)
+                messageSender.host.schedule(after: 0)
                 onPoll()
             }
             guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
-                nextPoll = courier.host.now + Self.pollPause
+                nextPoll = messageSender.host.now + Self.pollPause
                 // This rejection comes from a leader that is busy with a long request.
                 if reply != .refused(.overloaded) { listeners = [] }
                 return

@@ -25,7 +25,7 @@ package final class KeyCensus {
     /// How long INFO waits for a new count.
     private static let patience: UInt64 = 300
 
-    private let courier: Courier
+    private let messageSender: MessageSender
     private let enqueue: Enqueue
     private var finished: [KeyCount]?
     private var finishedCost: Int = 0
@@ -33,11 +33,11 @@ package final class KeyCensus {
     private var isStepRunning: Bool = false
     /// When the work so far would have ended at the steady rate.
     private var paidUntil: UInt64 = 0
-    private var restsUntil: UInt64 = 0
+    private var cachedUntil: UInt64 = 0
     private var waiters: [(until: UInt64, resume: () -> Void)] = []
 
-    init(_ courier: Courier, enqueue: @escaping Enqueue) {
-        self.courier = courier
+    init(_ messageSender: MessageSender, enqueue: @escaping Enqueue) {
+        self.messageSender = messageSender
         self.enqueue = enqueue
     }
 
@@ -47,19 +47,19 @@ package final class KeyCensus {
     /// Starts a count if one is due.
     /// - Parameter completion: called when it has finished, or earlier if that may take long.
     package func refresh(completion: @escaping () -> Void = {}) {
-        let now: UInt64 = courier.host.now
-        if current == nil, now >= restsUntil, courier.host.level >= ClusterLevel.keyCensus {
+        let now: UInt64 = messageSender.host.now
+        if current == nil, now >= cachedUntil, messageSender.host.level >= ClusterLevel.keyCensus {
             current = (Array(repeating: KeyCount(), count: CommandLimits.databases), 0, CensusStep.start, false)
         }
         guard let current else { return completion() }
-        courier.host.schedule(after: 0)
+        messageSender.host.schedule(after: 0)
         guard now >= nextStep, max(current.cost, finishedCost) <= Self.smallCost else { return completion() }
         waiters.append((now + Self.patience, completion))
     }
 
     /// Makes the next `refresh` count again, however large the database was.
     package func invalidate() {
-        (restsUntil, finishedCost) = (0, 0)
+        (cachedUntil, finishedCost) = (0, 0)
         current?.isOutdated = true
     }
 
@@ -70,7 +70,7 @@ package final class KeyCensus {
         guard let position = current?.position else { return }
         resume(waiters.prefix { now >= $0.until || now < nextStep }.count)
         guard !isStepRunning else { return }
-        guard now >= nextStep else { return courier.host.schedule(after: nextStep - now) }
+        guard now >= nextStep else { return messageSender.host.schedule(after: nextStep - now) }
         guard let call = try? Request.Call([Array("dbsize".utf8)]) else { return }
         var request: Request = Request(.call(call), isWritePermitted: false)
         request.resumePosition = position
@@ -85,7 +85,7 @@ package final class KeyCensus {
     }
 
     private func receive(_ completion: Completion) {
-        let now: UInt64 = courier.host.now
+        let now: UInt64 = messageSender.host.now
         var step: CensusStep?
         if case .responses(let responses) = completion, case .reply(let bytes)? = responses.first {
             step = try? CensusStep(decoding: bytes)
@@ -101,7 +101,7 @@ package final class KeyCensus {
             return
         }
         (finished, finishedCost) = (count.counts, count.isOutdated ? 0 : count.cost)
-        restsUntil = now + UInt64(max(finishedCost - Self.smallCost, 0) * Self.restFactor / Self.costPerMillisecond)
+        cachedUntil = now + UInt64(max(finishedCost - Self.smallCost, 0) * Self.restFactor / Self.costPerMillisecond)
         stop()
     }
 

@@ -5,7 +5,7 @@ import KVRedisCommands
 /// Sends submissions to the executor in numbered batches, one at a time. A batch whose outcome is unknown is resent
 /// under the same number, and the executor's deduplication record makes it take effect once.
 final class Lane {
-    private struct Flight {
+    private struct InFlightBatch {
         let submissions: [Submission]
         let number: UInt64
         let sentAt: UInt64
@@ -42,12 +42,12 @@ final class Lane {
     /// If a batch takes this long, the client whose request ran last has to let the other clients go first.
     private static let slowBatch: UInt64 = 250
 
-    private let courier: Courier
+    private let messageSender: MessageSender
     private let progress: LeaderProgress
     private let isForWrites: Bool
     private var queue = SubmissionQueue()
-    private var patience: Patience
-    private var flight: Flight?
+    private var patience: LaneTimeouts
+    private var flight: InFlightBatch?
     private var attempt = Attempt()
     private var lastNumber: UInt64 = 0
     /// An abandoned batch may still be in flight. It must not take effect after a later one.
@@ -57,18 +57,18 @@ final class Lane {
     private(set) var batches: UInt64 = 0
     private(set) var resends: UInt64 = 0
 
-    init(_ courier: Courier, isForWrites: Bool) {
-        self.courier = courier
-        progress = LeaderProgress(courier)
+    init(_ messageSender: MessageSender, isForWrites: Bool) {
+        self.messageSender = messageSender
+        progress = LeaderProgress(messageSender)
         self.isForWrites = isForWrites
-        patience = Patience(timeout: courier.settings.timeout, isForWrites: isForWrites)
+        patience = LaneTimeouts(timeout: messageSender.settings.timeout, isForWrites: isForWrites)
     }
 
     var isIdle: Bool { flight == nil && queue.isEmpty }
 
     func add(_ submission: Submission) {
         queue.append(submission)
-        if flight == nil { courier.host.schedule(after: 0) }
+        if flight == nil { messageSender.host.schedule(after: 0) }
     }
 
     func isNext(_ submission: Submission) -> Bool { flight == nil && queue.first === submission }
@@ -79,14 +79,14 @@ final class Lane {
         guard !isIdle else { return }
         if now >= checkedAt + Self.retryPause { expire(now: now) }
         if flight == nil, case let delay = queue.delay(now: now), delay > 0 {
-            return courier.host.schedule(after: delay)
+            return messageSender.host.schedule(after: delay)
         }
         if now >= pausedUntil {
             if flight == nil { flight = makeFlight() }
             if flight?.isOutstanding == false { send() }
         }
         if flight?.isOutstanding == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay { ping() }
-        courier.host.schedule(after: Self.retryPause)
+        messageSender.host.schedule(after: Self.retryPause)
     }
 
     private func expire(now: UInt64) {
@@ -113,33 +113,36 @@ final class Lane {
         }
     }
 
-    private func makeFlight() -> Flight? {
+    private func makeFlight() -> InFlightBatch? {
         let submissions = queue.takeBatch()
         return submissions.isEmpty ? nil : flight(of: submissions)
     }
 
-    private func flight(of submissions: [Submission]) -> Flight {
+    private func flight(of submissions: [Submission]) -> InFlightBatch {
         lastNumber += 1
         batches += 1
         for submission in submissions { submission.isSent = true }
         let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .fencing : .writes : .reads
-        return Flight(submissions: submissions, number: lastNumber, sentAt: courier.host.wall, mode: mode)
+        return InFlightBatch(submissions: submissions, number: lastNumber, sentAt: messageSender.host.wall, mode: mode)
     }
 
     private func send() {
         guard var current = flight else { return }
         current.isOutstanding = true
         flight = current
-        let requests = current.submissions.flatMap { $0.requests(atLevel: courier.host.level) }
+        let requests = current.submissions.flatMap { $0.requests(atLevel: messageSender.host.level) }
         let batch = Batch(
-            mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
+            mode: current.mode, number: current.number, sentAt: current.sentAt,
+            valueBytes: messageSender.settings.valueBytes,
             requests: requests)
         let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Operation.slowestBytesPerMillisecond)
-        let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, courier.host.now)
+        let (timeout, startedAt) = (
+            Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, messageSender.host.now
+        )
         attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEnd: startedAt + transfer)
-        courier.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
+        messageSender.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
             guard id == attempt.id else { return }
-            if courier.host.now >= startedAt + timeout { flight?.timeouts += 1 }
+            if messageSender.host.now >= startedAt + timeout { flight?.timeouts += 1 }
             receive($0)
         }
     }
@@ -148,16 +151,16 @@ final class Lane {
     private func ping() {
         attempt.hasPinged = true
         guard flight?.submissions.allSatisfy(\.isPlain) == false else { return }
-        courier.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
+        messageSender.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
             if id == attempt.id, $0 == .refused(.failed) { attempt.isStuck = true }
         }
     }
 
     private func receive(_ reply: ApplicationReply) {
         guard let current = flight.take() else { return }
-        defer { courier.host.schedule(after: 0) }
-        let took = courier.host.now - attempt.startedAt
-        patience.note(reply, took: took, now: courier.host.now)
+        defer { messageSender.host.schedule(after: 0) }
+        let took = messageSender.host.now - attempt.startedAt
+        patience.note(reply, took: took, now: messageSender.host.now)
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
@@ -168,12 +171,12 @@ final class Lane {
             retryUnknown(current)
         case .refused(.full) where current.mayBeApplied:
             // The leader runs each resend before it rejects it. That looks like progress, but must not extend the wait.
-            let isOverdue: Bool = current.submissions.allSatisfy { courier.host.now >= $0.finalDeadline }
+            let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
             if isOverdue { abandon(current) } else { retryUnknown(current, after: Self.fullDiskPause) }
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
             retryUnknown(current)
         case .refused(.full) where current.mode == .writes || current.mode == .fencing:
-            flight = Flight(
+            flight = InFlightBatch(
                 submissions: current.submissions, number: current.number, sentAt: current.sentAt, mode: .deletes)
         case .refused(.full):
             for submission in current.submissions { submission.finish(.failed(.diskFull)) }
@@ -181,7 +184,7 @@ final class Lane {
             for submission in current.submissions { submission.finish(.failed(.unsupported)) }
         case .refused:
             queue.restore(current.submissions)
-            pausedUntil = courier.host.now + max(Self.retryPause, patience.pause(after: took))
+            pausedUntil = messageSender.host.now + max(Self.retryPause, patience.pause(after: took))
         }
     }
 
@@ -191,25 +194,25 @@ final class Lane {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
             // From this cluster level on, the next leader limits the memory of the resent request.
-            let isBulk: Bool = courier.host.level >= ClusterLevel.cautiousResends && submission.isBulk
+            let isBulk: Bool = messageSender.host.level >= ClusterLevel.cautiousResends && submission.isBulk
             submission.noteLostLeader(wasStuck: attempt.isStuck && !isBulk, wasCommitting: wasCommitting)
             if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
         }
     }
 
-    private func abandon(_ current: Flight) {
+    private func abandon(_ current: InFlightBatch) {
         hasAbandonedBatch = isForWrites
         for submission in current.submissions { submission.finish(.failed(isForWrites ? .uncertain : .unavailable)) }
     }
 
-    private func retryUnknown(_ current: Flight, after pause: UInt64 = retryPause) {
+    private func retryUnknown(_ current: InFlightBatch, after pause: UInt64 = retryPause) {
         guard current.mode != .deletes else { return abandon(current) }
         var next = current
         (next.isOutstanding, next.mayBeApplied) = (false, true)
         if isForWrites { next.mode = .repeated }
         flight = next
         resends += 1
-        pausedUntil = courier.host.now + pause
+        pausedUntil = messageSender.host.now + pause
     }
 
     private func deliver(_ responses: ArraySlice<Response>, to submissions: [Submission]) {
@@ -222,11 +225,11 @@ final class Lane {
         }
         queue.restore(submissions[reached...].filter { !$0.isSuspected })
         // The executor stops after the request that fills its group commit.
-        let wasSlow = courier.host.now >= attempt.startedAt + Self.slowBatch
+        let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatch
         if reached > 0, wasSlow || reached < submissions.count {
             queue.noteHeavy(submissions[reached - 1].client, wasSlow: wasSlow)
         }
-        if isForWrites { queue.noteWrites(answered: reached, responses: responses.count, now: courier.host.now) }
+        if isForWrites { queue.noteWrites(responded: reached, responses: responses.count, now: messageSender.host.now) }
         for (submission, result) in zip(submissions, results) {
             let isBlank = submission.isSuspected && result.first == .reply([])
             submission.finish(isBlank ? .failed(.suspected) : .responses(result))

@@ -9,28 +9,28 @@ final class LeaderProgress {
 
     /// When the executor last reported that it was committing a write set.
     private(set) var committingAt: UInt64?
-    private let courier: Courier
+    private let messageSender: MessageSender
     private var extendedUntil: UInt64 = 0
     /// `nil` while a probe is outstanding.
     private var nextProbe: UInt64? = 0
 
-    init(_ courier: Courier) { self.courier = courier }
+    init(_ messageSender: MessageSender) { self.messageSender = messageSender }
 
     /// - Parameter transferEnd: when a large message is expected to have arrived.
     func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
-        let uploadEnd: UInt64 = courier.uploadedAt.map { $0 + 2 * courier.settings.timeout } ?? 0
+        let uploadEnd: UInt64 = messageSender.uploadedAt.map { $0 + 2 * messageSender.settings.timeout } ?? 0
         return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.longestExtension))
     }
 
     /// Sends a probe if a request with this deadline has waited for a while.
     func watch(_ deadline: UInt64, now: UInt64) {
-        let timeout: UInt64 = courier.settings.timeout
+        let timeout: UInt64 = messageSender.settings.timeout
         guard now + timeout * 3 / 4 >= deadline, let due = nextProbe, now >= due,
-            courier.host.level >= ClusterLevel.largeCommits
+            messageSender.host.level >= ClusterLevel.largeCommits
         else { return }
         nextProbe = nil
-        courier.send(.probe, timeout: timeout) { [self] reply in
-            let now: UInt64 = courier.host.now
+        messageSender.send(.probe, timeout: timeout) { [self] reply in
+            let now: UInt64 = messageSender.host.now
             nextProbe = now + timeout / 8
             guard case .response(let bytes) = reply, let activity = bytes.first.flatMap(Activity.init),
                 activity != .ordinary

@@ -74,7 +74,7 @@ final class Submission {
 
     /// The requests for the next attempt.
     func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
-        guard isOpen, !isSuspected else { return requests.map { _ in Request(.answered([])) } }
+        guard isOpen, !isSuspected else { return requests.map { _ in Request(.responded([])) } }
         guard lostLeaders > 0, level() >= ClusterLevel.cautiousResends else { return requests }
         var marked = requests
         for index in marked.indices { marked[index].hasLostLeader = true }

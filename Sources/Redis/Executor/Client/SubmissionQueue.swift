@@ -19,7 +19,7 @@ struct SubmissionQueue {
     mutating func append(_ submission: Submission) { submissions.append(submission) }
 
     /// Puts submissions that did not run back at the front of the queue.
-    mutating func restore(_ unanswered: [Submission]) { submissions.insert(contentsOf: unanswered, at: 0) }
+    mutating func restore(_ pending: [Submission]) { submissions.insert(contentsOf: pending, at: 0) }
 
     /// Also drops those that were cancelled.
     mutating func take(where isOverdue: (Submission) -> Bool) -> [Submission] {
@@ -31,7 +31,7 @@ struct SubmissionQueue {
     /// How long the next batch still waits for more submissions.
     func delay(now: UInt64) -> UInt64 { submissions.count < gathering.count ? max(gathering.until, now) - now : 0 }
 
-    mutating func noteWrites(answered count: Int, responses: Int, now: UInt64) {
+    mutating func noteWrites(responded count: Int, responses: Int, now: UInt64) {
         guard Self.gatheringLoad.contains(count), responses <= Self.gatheringLoad.upperBound else { return }
         gathering = ((submissions.count + count) * 7 / 8, now + Self.gatheringMilliseconds)
     }

@@ -57,7 +57,7 @@ struct BatchQueue {
     private static let longestRest: UInt64 = 500
 
     private var batches: [PendingBatch] = []
-    private var readsRestUntil: UInt64 = 0
+    private var readsPausedUntil: UInt64 = 0
 
     /// Replaces the sender's previous batch of the same lane, which bounds the queue.
     mutating func add(_ pending: PendingBatch) {
@@ -90,12 +90,12 @@ struct BatchQueue {
     /// would make them time out.
     mutating func noteReads(took duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReads, batches.contains(where: { !$0.isRead }) else { return }
-        readsRestUntil = now + min(duration / 2, Self.longestRest)
+        readsPausedUntil = now + min(duration / 2, Self.longestRest)
     }
 
     /// The batches of the next group commit, reads first. Empty if none may run now.
     mutating func take(now: UInt64) -> [PendingBatch] {
-        let mayRead = now >= readsRestUntil
+        let mayRead = now >= readsPausedUntil
         let isReady: (PendingBatch) -> Bool = { mayRead || !$0.isRead }
         guard let first = batches.firstIndex(where: isReady) else { return [] }
         // Reads run first, so a steady supply of them would keep a postponed write waiting forever.

@@ -25,7 +25,7 @@ struct Conflicts {
     }
 
     /// Whether the conflicts continue even though no request runs, so that the batch cannot complete.
-    var isHopeless: Bool { conflictsWhileRejecting > 1 }
+    var isUnresolvable: Bool { conflictsWhileRejecting > 1 }
 
     /// - Parameters: how many requests of the batch ran, and for how long.
     mutating func note(requests: Int, milliseconds: UInt64) {

@@ -101,7 +101,7 @@ final class Executor {
         if host.now >= nextTick { tick() }
         if running == nil { notifier.publishExpirations(now: host.now) }
         notifier.deliver()
-        environment.listeners.answerPolls(of: host)
+        environment.listeners.responsePolls(of: host)
         // A job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
@@ -192,7 +192,7 @@ final class Executor {
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // A record that cannot be prefetched fails the command that needs it.
             if isSlow { try? group.prefetch() }
-            if let marker = try keyspace.loadRoot(), marker != writeSets.damagedRoot {
+            if let marker = try keyspace.loadRoot(), marker != writeSets.corruptRoot {
                 throw LeaderSource.Interruption.needsWriteSet
             }
             try group.run()
@@ -260,7 +260,7 @@ final class Executor {
         wake((outcome == .refused(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
         for (var pending, requests) in zip(ran, group.requestCounts) {
             switch outcome {
-            case .transacted where !pending.conflicts.isHopeless:
+            case .transacted where !pending.conflicts.isUnresolvable:
                 pending.conflicts.note(requests: requests, milliseconds: group.milliseconds)
                 pending.isPostponed = false
                 queue.restore([pending], afterConflict: true)

@@ -56,7 +56,7 @@ final class LeaderReplica {
         let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
         let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
-        records.isVouchedFor = pending?.isPending
+        records.isComparisonExempt = pending?.isPending
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = isComplete
         (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)

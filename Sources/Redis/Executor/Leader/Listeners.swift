@@ -22,7 +22,7 @@ final class Listeners {
         var acknowledged: UInt64 = 0
         var eventBytes = 0
         var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
-        var answeredAt: UInt64?
+        var respondedAt: UInt64?
         /// The leadership after which the open poll requests to resume, and the one after which the session has
         /// resumed.
         var requestedEnd: LeadershipEnd?
@@ -76,7 +76,7 @@ final class Listeners {
         sessions.allSatisfy { session in
             guard session.isSubscribed else { return true }
             return session.poll == nil
-                ? now >= (session.answeredAt ?? session.seenAt) + Self.roundTripMilliseconds : session.events.isEmpty
+                ? now >= (session.respondedAt ?? session.seenAt) + Self.roundTripMilliseconds : session.events.isEmpty
         }
     }
 
@@ -170,18 +170,18 @@ final class Listeners {
     }
 
     /// Responds to the polls that have events or are due.
-    func answerPolls(of host: any ApplicationHost) {
+    func responsePolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
             // The last response of a leadership needs an open poll.
             if session.events.isEmpty, host.isClosing { continue }
-            if let end = session.requestedEnd, session.answeredAt == nil {
+            if let end = session.requestedEnd, session.respondedAt == nil {
                 let follows = host.directlyFollows(end)
                 if follows == nil, host.now < poll.due + Self.pollMilliseconds { continue }
                 if follows == true { resume(session, after: end) }
             }
-            session.answeredAt = host.now
-            answer(session, end: nil)
+            session.respondedAt = host.now
+            respond(session, end: nil)
         }
     }
 
@@ -193,7 +193,7 @@ final class Listeners {
         (session.resumedEnd, session.takesAllEvents) = (end, true)
     }
 
-    private func answer(_ session: Session, end: LeadershipEnd?) {
+    private func respond(_ session: Session, end: LeadershipEnd?) {
         var bytes = 0
         let events = session.events.prefix { event in
             defer { bytes += event.bytes }
@@ -225,7 +225,7 @@ final class Listeners {
 
     /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next.
     func stop(at end: LeadershipEnd?) {
-        for session in sessions where end != nil { answer(session, end: end) }
+        for session in sessions where end != nil { respond(session, end: end) }
         for session in sessions { session.poll.take()?.reply(.refused(.notLeader(leader: nil))) }
     }
 }

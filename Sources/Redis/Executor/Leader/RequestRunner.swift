@@ -96,7 +96,7 @@ struct RequestRunner {
         throws -> Response
     {
         switch request.body {
-        case .answered(let reply):
+        case .responded(let reply):
             return .reply(reply)
         case .call(let call):
             if let waiter = request.waiter { return try block(call, waiter, of: request, from: sender, context) }
@@ -134,7 +134,7 @@ struct RequestRunner {
                 try prefetch(steps[index...].prefix(Self.prefetchedSteps), in: context.database)
             }
             switch step {
-            case .answered(let reply): output += reply
+            case .responded(let reply): output += reply
             case .call(let call):
                 let reply = try context.call(call.command, call.arguments)
                 output += try context.encode(reply, after: output.count)

@@ -55,9 +55,9 @@ struct WaitList {
 
     private var waiters: [ID: Waiter] = [:]
     /// The wait queue of each target, sorted by ticket.
-    private var lines: [Target: [Place]] = [:]
+    private var queues: [Target: [Place]] = [:]
     /// The wait queues of each stream's consumer groups.
-    private var groupLines: [Target: Set<Target>] = [:]
+    private var groupQueues: [Target: Set<Target>] = [:]
     /// When the key of such a queue expires, in milliseconds since 1970.
     private var expiries: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
@@ -72,22 +72,22 @@ struct WaitList {
         return lastTicket
     }
 
-    func hasWaiters(for target: Target) -> Bool { lines[target] != nil }
+    func hasWaiters(for target: Target) -> Bool { queues[target] != nil }
 
     func count(for target: Target, before ticket: UInt64?) -> Int {
-        guard let line = lines[target] else { return 0 }
-        return ticket.map { Self.position(of: $0, in: line) } ?? line.count
+        guard let queue = queues[target] else { return 0 }
+        return ticket.map { Self.position(of: $0, in: queue) } ?? queue.count
     }
 
     /// The wait queues that a write to the key affects, in a deterministic order.
     func affected(by written: Target) -> [Target] {
-        guard written.type == .stream, let groups = groupLines[written] else { return [written] }
+        guard written.type == .stream, let groups = groupQueues[written] else { return [written] }
         return [written] + sorted(groups)
     }
 
     /// - Parameter wall: 0 for never.
     mutating func noteExpiry(of target: Target, at wall: UInt64) {
-        expiries[target] = wall == 0 || lines[target] == nil ? nil : wall
+        expiries[target] = wall == 0 || queues[target] == nil ? nil : wall
     }
 
     /// The readers of a group must get an error when its key expires, which no command reports.
@@ -95,7 +95,7 @@ struct WaitList {
 
     private func sorted(_ targets: some Sequence<Target>) -> [Target] {
         let order: [(first: ID, target: Target)] = targets.compactMap { target in
-            lines[target]?.first.map { ($0.id, target) }
+            queues[target]?.first.map { ($0.id, target) }
         }
         return order.sorted { $0.first < $1.first }.map(\.target)
     }
@@ -109,9 +109,9 @@ struct WaitList {
             ticket: ticket, targets: distinct, charge: try quota.take(distinct, isReadOnly: isReadOnly))
         lastTicket = max(lastTicket, ticket)
         for target in distinct {
-            let position = Self.position(of: ticket, in: lines[target] ?? [])
-            lines[target, default: []].insert(Place(ticket: ticket, id: id), at: position)
-            if target.group != nil { groupLines[target.withoutGroup, default: []].insert(target) }
+            let position = Self.position(of: ticket, in: queues[target] ?? [])
+            queues[target, default: []].insert(Place(ticket: ticket, id: id), at: position)
+            if target.group != nil { groupQueues[target.withoutGroup, default: []].insert(target) }
         }
     }
 
@@ -126,23 +126,24 @@ struct WaitList {
 
     @discardableResult
     private mutating func leave(_ target: Target, _ id: ID, ticket: UInt64) -> Place? {
-        guard var line = lines.removeValue(forKey: target) else { return nil }
-        let start = Self.position(of: ticket, in: line)
-        let place: Place? = line[start...].firstIndex { $0.id == id }.map { line.remove(at: $0) }
-        if !line.isEmpty { lines[target] = line } else if target.group != nil { forgetGroupLine(target) }
+        guard var queue = queues.removeValue(forKey: target) else { return nil }
+        let start = Self.position(of: ticket, in: queue)
+        let place: Place? = queue[start...].firstIndex { $0.id == id }.map { queue.remove(at: $0) }
+        if !queue.isEmpty { queues[target] = queue } else if target.group != nil { removeGroupQueue(target) }
         return place
     }
 
-    private mutating func forgetGroupLine(_ target: Target) {
+    private mutating func removeGroupQueue(_ target: Target) {
         let stream: Target = target.withoutGroup
-        groupLines[stream]?.remove(target)
-        if groupLines[stream]?.isEmpty == true { groupLines[stream] = nil }
+        groupQueues[stream]?.remove(target)
+        if groupQueues[stream]?.isEmpty == true { groupQueues[stream] = nil }
         expiries[target] = nil
     }
 
     /// Returns those of the first `count` waiters that were not woken yet.
     mutating func wake(_ target: Target, count: Int, now: UInt64) -> [ID] {
-        let indices: [Int] = lines[target].map { line in line.indices.prefix(count).filter { !line[$0].isClaim } } ?? []
+        let indices: [Int] =
+            queues[target].map { queue in queue.indices.prefix(count).filter { !queue[$0].isClaim } } ?? []
         return indices.compactMap { claim(target, at: $0, now: now) }
     }
 
@@ -155,8 +156,8 @@ struct WaitList {
 
     /// Returns the waiter unless it was already woken.
     private mutating func claim(_ target: Target, at index: Int, now: UInt64) -> ID? {
-        lines[target]?[index].isClaim = true
-        guard let id = lines[target]?[index].id, waiters[id]?.wokenAt == nil else { return nil }
+        queues[target]?[index].isClaim = true
+        guard let id = queues[target]?[index].id, waiters[id]?.wokenAt == nil else { return nil }
         waiters[id]?.wokenAt = now
         return id
     }
@@ -177,7 +178,7 @@ struct WaitList {
             if waiter.targets.isEmpty { quota.release(waiter.charge) } else { waiters[id] = waiter }
         }
         return vacated.compactMap { target in
-            lines[target]?.firstIndex { !$0.isClaim }.flatMap { claim(target, at: $0, now: now) }
+            queues[target]?.firstIndex { !$0.isClaim }.flatMap { claim(target, at: $0, now: now) }
         }
     }
 
@@ -189,11 +190,11 @@ struct WaitList {
         }.sorted()
     }
 
-    private static func position(of ticket: UInt64, in line: [Place]) -> Int {
-        var (low, high) = (0, line.count)
+    private static func position(of ticket: UInt64, in queue: [Place]) -> Int {
+        var (low, high) = (0, queue.count)
         while low < high {
             let middle = (low + high) / 2
-            if line[middle].ticket < ticket { low = middle + 1 } else { high = middle }
+            if queue[middle].ticket < ticket { low = middle + 1 } else { high = middle }
         }
         return low
     }

@@ -10,9 +10,9 @@ final class WriteSetDriver {
         case idle
         case committing(LargeCommit)
         /// The root has to be read.
-        case unsure
+        case needsRootRead
         /// A transaction has to show whether a part is really corrupt, or only this replica's copy of it.
-        case doubting(root: Version)
+        case verifyingCorruption(root: Version)
         /// The next transaction applies a step, or aborts a write set that is not committed.
         case applying(WriteSetMarker, Version)
         /// A full disk has rejected that transaction.
@@ -29,7 +29,7 @@ final class WriteSetDriver {
     /// Set from the first rejection by a full disk until the write set has ended.
     private(set) var pending: PendingWrites?
     /// The version of a marker whose write set cannot be finished. Commands report it as a corrupt root.
-    private(set) var damagedRoot: Version?
+    private(set) var corruptRoot: Version?
     private(set) var progressedAt: UInt64 = 0
     private let layout: KeyLayout
     private var state: State = .idle
@@ -45,7 +45,7 @@ final class WriteSetDriver {
     var isExclusive: Bool {
         switch state {
         case .idle, .stalled: false
-        case .committing, .unsure, .doubting, .applying, .rejected: true
+        case .committing, .needsRootRead, .verifyingCorruption, .applying, .rejected: true
         }
     }
 
@@ -56,7 +56,7 @@ final class WriteSetDriver {
     }
 
     /// Call if a read of the root has found an unexpected marker, or none in place of the expected one.
-    func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.unsure, 0, now) }
+    func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.needsRootRead, 0, now) }
 
     /// The outcome of the `LargeCommit`. A success is held back until HTTP clients see the writes too.
     func takeOutcome() -> Outcome? {
@@ -67,7 +67,7 @@ final class WriteSetDriver {
         switch state {
         case .idle: return nil
         case .committing(let commit): return commit.next(wall: wall)
-        case .unsure, .doubting, .stalled: return try inspect(source, wall: wall)
+        case .needsRootRead, .verifyingCorruption, .stalled: return try inspect(source, wall: wall)
         case .applying(let marker, let version): return step(marker, version, wall: wall)
         case .rejected(let marker):
             if pending?.covers(marker) != true { pending = PendingWrites(marker, writeSet) }
@@ -89,17 +89,17 @@ final class WriteSetDriver {
             pausedUntil = now + Self.stallPause
         case (.committing(let commit), let result?):
             end(commit, commit.finish(result, wall: wall, mayRetry: now < progressedAt + Self.patience))
-        case (.doubting(let root), _) where isSuccess:
-            damagedRoot = root
+        case (.verifyingCorruption(let root), _) where isSuccess:
+            corruptRoot = root
             reset()
         case (.applying(var marker, _), let result?) where isSuccess:
             if let attemptedStep { marker.noteApplied(attemptedStep) }
             if marker.steps.isEmpty { return reset() }
-            state = result.firstVersion.map { .applying(marker, $0) } ?? .unsure
+            state = result.firstVersion.map { .applying(marker, $0) } ?? .needsRootRead
         case (.applying(let marker, _), .refused(.full)):
             (state, pausedUntil) = (.rejected(marker), now)
         case (.applying, .transacted), (.applying, .unknown):
-            state = .unsure
+            state = .needsRootRead
         default:
             break
         }
@@ -113,7 +113,7 @@ final class WriteSetDriver {
             (outcome, writeSet) = (.transacted(true, []), marked == nil ? nil : commit.writeSet)
             state = marked.map { .applying($0.marker, $0.version) } ?? .idle
         case .failed(let failure):
-            (outcome, state) = (failure, .unsure)
+            (outcome, state) = (failure, .needsRootRead)
         }
     }
 
@@ -121,17 +121,17 @@ final class WriteSetDriver {
 
     /// The root may be stale. Each transaction compares it, including those of the commands after a `reset`.
     private func inspect(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
-        guard let root = try source.read([layout.root]).first ?? nil, root.version != damagedRoot,
+        guard let root = try source.read([layout.root]).first ?? nil, root.version != corruptRoot,
             let marker = root.value.flatMap(WriteSetMarker.init(stored:))
         else {
             reset()
             return nil
         }
         if !marker.steps.isEmpty, writeSet?.covers(marker) != true {
-            (state, writeSet, pending) = (.doubting(root: root.version), nil, nil)
+            (state, writeSet, pending) = (.verifyingCorruption(root: root.version), nil, nil)
             do {
                 writeSet = try WriteSet(marker, in: layout, from: source)
-            } catch let part as WriteSet.DamagedPart {
+            } catch let part as WriteSet.CorruptPart {
                 let tests: [Transaction.Test] = [
                     .init(layout.root, version: root.version), .init(part.key, version: part.version),
                 ]

@@ -57,7 +57,7 @@ extension ByteReader {
             return .call(try Request.Call(arguments))
         } catch {
             return SettingCommands.resolve(arguments).map { .call(Request.Call($0, arguments)) }
-                ?? .answered(error.reply.encoded(as: version))
+                ?? .responded(error.reply.encoded(as: version))
         }
     }
 }
@@ -75,7 +75,7 @@ extension Request {
             bytes.append(flag: waiter.isLast)
         }
         switch body {
-        case .answered(let reply):
+        case .responded(let reply):
             bytes.append(0)
             bytes.appendSized(reply)
         case .call(let call):
@@ -105,7 +105,7 @@ extension Request {
             case .call(let call):
                 bytes.append(flag: true)
                 bytes.append(list: call.arguments)
-            case .answered(let reply):
+            case .responded(let reply):
                 bytes.append(flag: false)
                 bytes.appendSized(reply)
             }
@@ -121,21 +121,21 @@ extension Request {
     fileprivate init(from reader: inout ByteReader) throws {
         let database = try reader.database()
         guard let version = ProtocolVersion(rawValue: try reader.byte()) else { throw MalformedBytes() }
-        self.init(.answered([]), database: database, version: version, isWritePermitted: try reader.flag())
+        self.init(.responded([]), database: database, version: version, isWritePermitted: try reader.flag())
         resumePosition = try reader.optional()
         if try reader.flag() {
             let (id, ticket) = (try reader.varint(), try reader.varint())
             waiter = Waiter(id: id, ticket: ticket == 0 ? nil : ticket, isLast: try reader.flag())
         }
         switch try reader.byte() {
-        case 0: body = .answered(try reader.sized())
+        case 0: body = .responded(try reader.sized())
         case 1:
             switch try reader.step(version) {
             case .call(let call): body = .call(call)
-            case .answered(let error): body = .answered(error)
+            case .responded(let error): body = .responded(error)
             }
         case 2:
-            let steps = try reader.list { try $0.flag() ? $0.step(version) : .answered($0.sized()) }
+            let steps = try reader.list { try $0.flag() ? $0.step(version) : .responded($0.sized()) }
             let watches = try reader.list { try Watch(database: $0.database(), key: $0.sized(), version: $0.version()) }
             body = .transaction(steps, watches: watches)
         case 3: body = .watch(try reader.arguments())

@@ -26,7 +26,7 @@ package struct Request: Sendable {
     package enum Step: Sendable {
         case call(Call)
         /// The encoded reply of a command that the listener has already handled.
-        case answered(Bytes)
+        case responded(Bytes)
     }
 
     package struct Watch: Hashable, Sendable {
@@ -50,7 +50,7 @@ package struct Request: Sendable {
         /// Sets the number of the sender's clients that subscribe to each topic.
         case subscribe([(topic: Topic, clients: Int)])
         /// Needs no execution: it was rejected, or its client has stopped waiting.
-        case answered(Bytes)
+        case responded(Bytes)
     }
 
     /// Identifies a blocking command across its attempts.
@@ -90,11 +90,11 @@ package struct Request: Sendable {
 
     /// Whether it must be submitted without other requests, because it may take several attempts or needs a state
     /// without uncommitted writes.
-    package var travelsAlone: Bool {
+    package var mustBeSubmittedAlone: Bool {
         switch body {
         case .call(let call): call.command.flags.contains(.blocking) || call.command.flags.contains(.incremental)
         case .watch, .subscribe: true
-        case .transaction, .answered: false
+        case .transaction, .responded: false
         }
     }
 
@@ -104,12 +104,12 @@ package struct Request: Sendable {
         case .call(let call): call.bytes
         case .watch(let keys): keys.reduce(0) { $0 + $1.count + 32 }
         case .subscribe(let changes): changes.reduce(0) { $0 + $1.topic.name.count + 32 }
-        case .answered(let reply): reply.count
+        case .responded(let reply): reply.count
         case .transaction(let steps, let watches):
             steps.reduce(watches.reduce(0) { $0 + $1.key.count + 64 }) { total, step in
                 switch step {
                 case .call(let call): total + call.bytes
-                case .answered(let reply): total + reply.count
+                case .responded(let reply): total + reply.count
                 }
             }
         }
@@ -127,7 +127,7 @@ package struct Request: Sendable {
         switch body {
         case .call(let call): [call]
         case .transaction(let steps, _): steps.compactMap { if case .call(let call) = $0 { call } else { nil } }
-        case .watch, .subscribe, .answered: []
+        case .watch, .subscribe, .responded: []
         }
     }
 

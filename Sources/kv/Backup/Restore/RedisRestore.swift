@@ -107,19 +107,19 @@ final class RedisRestore {
         }
     }
 
-    /// Gives the databases the snapshot's roots, except for those that are `damaged`.
+    /// Gives the databases the snapshot's roots, except for those that are `corrupt`.
     /// - Returns: a message for each database that is not restored.
-    func resumeAll(except damaged: Set<String>) async throws -> [String] {
+    func resumeAll(except corrupt: Set<String>) async throws -> [String] {
         // Keys of HTTP clients that only look like a database must not keep a marker.
-        let held: Set<String> = paused.filter { damaged.contains($0) && databases[$0]?.isCertain == true }
+        let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertain == true }
         let names: [String] = paused.subtracting(held).sorted()
         let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
             try await pause.end($0, root: databases[$0]?.root)
         }
-        let cure: String = "run the restore again with --replace"
-        return held.sorted().map { "\(Self.title($0)) is incomplete and still returns LOADING; \(cure)" }
+        let remedy: String = "run the restore again with --replace"
+        return held.sorted().map { "\(Self.title($0)) is incomplete and still returns LOADING; \(remedy)" }
             + zip(names, ended).filter { !$1 }.map {
-                "\(Self.title($0.0)) may be corrupt, because another restore or client changed its root; \(cure)"
+                "\(Self.title($0.0)) may be corrupt, because another restore or client changed its root; \(remedy)"
             }
     }
 
@@ -128,11 +128,11 @@ final class RedisRestore {
     /// Keys that are stored as a single record can be merged like ordinary keys. All other records must be absent or
     /// equal.
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
-        let cure: String =
+        let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
         let interrupted: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
         if let interrupted, interrupted != job {
-            return Self.refusal(name, "another restore of it is running or was interrupted", cure)
+            return Self.refusal(name, "another restore of it is running or was interrupted", remedy)
         }
         let hasOtherRoot: Bool = interrupted == nil && root?.value != databases[name]?.root?.value
         var isMixed: Bool = hasOtherRoot && root != nil
@@ -149,7 +149,7 @@ final class RedisRestore {
         guard isMixed else { return nil }
         return Self.refusal(
             name, "it has changed since the snapshot, and mixing the two states would hide keys or corrupt collections",
-            target.hasFullLevel ? cure : "Stop its clients and run `kv del --prefix '\(name)'` first")
+            target.hasFullLevel ? remedy : "Stop its clients and run `kv del --prefix '\(name)'` first")
     }
 
     private static func root(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {
@@ -165,7 +165,7 @@ final class RedisRestore {
         }
     }
 
-    private static func refusal(_ database: String, _ cause: String, _ cure: String) -> CommandFailure {
-        CommandFailure(.error, "cannot restore \(title(database)): \(cause). \(cure)")
+    private static func refusal(_ database: String, _ cause: String, _ remedy: String) -> CommandFailure {
+        CommandFailure(.error, "cannot restore \(title(database)): \(cause). \(remedy)")
     }
 }

@@ -166,7 +166,7 @@ final class Restore {
         if mode == .replace { try await comparison.deleteExtraKeys(counting: &writer.counts.deleted) }
         try await comparison.verify(&writer.counts, source: source)
         var counts: RestoreCounts = writer.counts
-        var problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
+        var problems: [String] = try await redis?.resumeAll(except: counts.corrupt) ?? []
         Output.note(counts.summary(mode))
         if survey.expectsNewerWrites(mode) { for note in counts.acceptNewerWrites() { Output.note(note) } }
         if counts.shortened > 0 {

@@ -52,7 +52,7 @@ struct RestoreComparison {
     func verify(_ counts: inout RestoreCounts, source: RestoreSource) async throws {
         func report(_ entry: ImportEntry) {
             counts.changed.add(entry.key)
-            if let record = RedisRecord(entry) { counts.damaged.insert(record.database) }
+            if let record = RedisRecord(entry) { counts.corrupt.insert(record.database) }
         }
         try await scan { stored, comparison in
             if comparison == .different || comparison == .extra && mode == .replace { report(stored.entry) }

@@ -29,7 +29,7 @@ struct RestoreCounts {
     /// The keys that did not match the snapshot when they were read back.
     var changed = KeySample()
     /// The Redis databases that must not be used in their current state.
-    var damaged: Set<String> = []
+    var corrupt: Set<String> = []
 
     var all: Int { written + present + gone + rejected + different.count }
 

@@ -90,7 +90,7 @@ struct RestoreFloor {
 
     /// Releases before 0.5.0 reject the scope, and record a restore of all keys without it.
     private static func post(_ path: String, _ client: CommandClient, scope: String) async throws(CommandFailure)
-        -> ServerAnswer
+        -> ServerResponse
     {
         do { return try await client.request(.post, path + scope) } catch {
             guard error.status == 400, !scope.isEmpty else { throw error }
@@ -124,10 +124,10 @@ struct RestoreFloor {
         try await Retry(for: .seconds(60)).run {
             "cannot raise the cluster's versions: \($0). Run the same command again to resume"
         } _: {
-            let answer: ServerAnswer = try await post(
+            let response: ServerResponse = try await post(
                 "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
             // A success status from a proxy or login page must not be mistaken for a confirmation.
-            _ = try client.decode(Confirmation.self, from: answer)
+            _ = try client.decode(Confirmation.self, from: response)
         }
     }
 

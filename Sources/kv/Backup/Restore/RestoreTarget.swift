@@ -93,7 +93,7 @@ struct RestoreTarget: Sendable {
     }
 
     /// Repeats a conditional operation on a key after temporary failures.
-    func retrying<Answer>(_ key: Key, _ attempt: () async throws -> Answer) async throws -> Answer {
+    func retrying<Response>(_ key: Key, _ attempt: () async throws -> Response) async throws -> Response {
         try await WritePurpose.restoring.run(at: key, Retry(for: WritePurpose.restoring.retryTimeout)) {
             do { return try await attempt() } catch let error as StoreError { throw CommandFailure(error) }
         }
@@ -172,35 +172,35 @@ struct RestoreTarget: Sendable {
     }
 
     /// Runs a request for each item, several at a time. The results have the order of the items.
-    static func map<Item: Sendable, Answer: Sendable>(
-        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer
-    ) async throws -> [Answer] {
-        var answers: [Answer] = []
-        try await each(items, request) { answers.append($1) }
-        return answers
+    static func map<Item: Sendable, Response: Sendable>(
+        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response
+    ) async throws -> [Response] {
+        var responses: [Response] = []
+        try await each(items, request) { responses.append($1) }
+        return responses
     }
 
     /// Like `map`. After an error, the requests in flight still finish and reach `done`, so that counts stay accurate.
-    static func each<Item: Sendable, Answer: Sendable>(
-        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer, done: (Item, Answer) -> Void
+    static func each<Item: Sendable, Response: Sendable>(
+        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response, done: (Item, Response) -> Void
     ) async throws {
-        var answers: [(Int, Answer)] = []
+        var responses: [(Int, Response)] = []
         var failure: (any Error)?
-        await withThrowingTaskGroup(of: (Int, Answer).self) { group in
+        await withThrowingTaskGroup(of: (Int, Response).self) { group in
             var waiting = items.enumerated().makeIterator()
             for _ in 0..<concurrency {
                 if let (index, item) = waiting.next() { group.addTask { (index, try await request(item)) } }
             }
             while let result = await group.nextResult() {
                 switch result {
-                case .success(let answer): answers.append(answer)
+                case .success(let response): responses.append(response)
                 case .failure(let error): failure = failure ?? error
                 }
                 guard failure == nil, let (index, item) = waiting.next() else { continue }
                 group.addTask { (index, try await request(item)) }
             }
         }
-        for (index, answer) in answers.sorted(by: { $0.0 < $1.0 }) { done(items[index], answer) }
+        for (index, response) in responses.sorted(by: { $0.0 < $1.0 }) { done(items[index], response) }
         if let failure { throw failure }
     }
 

@@ -80,7 +80,7 @@ final class RestoreWriter {
         }
         survey.index.ignore(entry.key)
         guard let record = RedisRecord(entry) else { return }
-        if record.role == .structure { counts.damaged.insert(record.database) }
+        if record.role == .structure { counts.corrupt.insert(record.database) }
         // The old value may need pages that are about to be deleted.
         if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }
     }

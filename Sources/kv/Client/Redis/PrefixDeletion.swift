@@ -17,11 +17,11 @@ struct PrefixDeletion {
     mutating func run(isDryRun: Bool) async throws -> Int {
         let name: RedisRecordName? = RedisRecordName(prefix)
         if let name, name.selectsInternalRecords,
-            try await unlessUnlisted({ try await databases.exists(name.database) }) == true
+            try await ignoringNoQuorum({ try await databases.exists(name.database) }) == true
         {
             throw RedisWriteGuard.internalRecords(prefix, of: name.database)
         }
-        let covered: [String] = try await unlessUnlisted { try await databases.covered(by: prefix) } ?? []
+        let covered: [String] = try await ignoringNoQuorum { try await databases.covered(by: prefix) } ?? []
         if isDryRun { return try await count(hasDatabases: !covered.isEmpty) }
         do {
             if let name, name.selectsValues { try await deleteLargeCollections(of: name.database) }
@@ -38,7 +38,7 @@ struct PrefixDeletion {
 
     /// Returns `nil` if a partition cannot be listed. Full disks can cause that, and a prefix delete is then the way to
     /// free space. If a partition is unavailable for any other reason, the delete itself fails.
-    private func unlessUnlisted<Value>(_ body: () async throws -> Value) async throws -> Value? {
+    private func ignoringNoQuorum<Value>(_ body: () async throws -> Value) async throws -> Value? {
         do { return try await body() } catch let failure as CommandFailure where failure.code == .noQuorum {
             return nil
         }
@@ -53,7 +53,7 @@ struct PrefixDeletion {
 
     private mutating func deleteLargeCollections(of database: String) async throws {
         do {
-            guard try await unlessUnlisted({ try await databases.hasPages(database) }) == true else { return }
+            guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
         } catch let failure as CommandFailure where failure.status == 403 {
             // The token does not cover the pages, so only the values can show whether there are any.
         }

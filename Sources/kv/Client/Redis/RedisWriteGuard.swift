@@ -82,10 +82,10 @@ struct RedisWriteGuard: Sendable {
         let path: String = reader.target.query(
             "/txn", [("timeout", String(reader.target.timeout)), ("node", reader.node)])
         do {
-            let answer: ServerAnswer = try await reader.client.request(
+            let response: ServerResponse = try await reader.client.request(
                 .post, path, headers: [("content-type", "application/json")],
                 body: Array(try JSONEncoder().encode(transaction)))
-            return try reader.client.decode(TransactedDocument.self, from: answer).committed
+            return try reader.client.decode(TransactionResultDocument.self, from: response).committed
         } catch var failure as CommandFailure where ["forbidden", "disk_full"].contains(failure.problemCode) {
             failure.message += ". The key is a large Redis collection; use DEL in a Redis client"
             throw failure

@@ -108,7 +108,7 @@ struct RedisImportOptions: ParsableArguments {
             let found = databases.isEmpty ? "no Redis listener" : "several Redis databases"
             throw CommandFailure(.error, "\(path) has \(found); specify the listener with --to")
         }
-        return RedisURL(address: listener.advertise, usesTLS: cluster.securityFolder != nil)
+        return RedisURL(address: listener.advertise, usesTLS: cluster.securityDirectory != nil)
     }
 
     private static func trusting(_ authority: String?) throws -> TLSConfiguration {

@@ -64,10 +64,10 @@ final class Cluster {
             name: info.name, clusterName: map.name, policy: .standard, partitions: Self.partitions,
             address: info.address, peerAddress: info.peerAddress, zone: "", backend: "lmdb", version: "cost")
         settings.makeApplication = { RedisApplication(host: $0, settings: RedisApplication.Settings { nil }, seed: 1) }
-        let folder = try DataFolder(path: path, backendType: "lmdb")
-        let backend = try LMDBBackend(BackendContext(path: folder.path, partitions: Self.partitions))
+        let directory = try DataDirectory(path: path, backendType: "lmdb")
+        let backend = try LMDBBackend(BackendContext(path: directory.path, partitions: Self.partitions))
         return try SteppedNode(
-            settings, folder: folder, backend: backend, map: map, info: info, links: links, clock: clock)
+            settings, directory: directory, backend: backend, map: map, info: info, links: links, clock: clock)
     }
 
     func leaderIndex(of partition: PartitionID) -> Int { Int(partition.rawValue) % 3 }

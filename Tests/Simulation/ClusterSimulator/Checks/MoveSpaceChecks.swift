@@ -46,8 +46,8 @@ enum MoveSpaceChecks {
                 try expect(cluster.recover(RecoveryRequest(acceptsLoss: true)) != nil, "seed \(time.seed): no recovery")
             }
         }
-        time.run(for: 40_000_000) { survivors.contains { $0.process!.core.disk.refusesWrites } }
-        try expect(!survivors.contains { $0.process!.core.disk.refusesWrites }, "seed \(time.seed): a disk is full")
+        time.run(for: 40_000_000) { survivors.contains { $0.process!.core.disk.rejectsWrites } }
+        try expect(!survivors.contains { $0.process!.core.disk.rejectsWrites }, "seed \(time.seed): a disk is full")
         for key in 0..<8 { try put("after\(key)", bytes: 10, in: cluster) }
         for name in keys {
             guard case .value? = try submit(.get(try Key(name)), for: name, in: cluster) else {

@@ -97,8 +97,8 @@ struct SlowLinkChecks {
         final class Result: Sendable { let outcome = Mutex<Outcome?>(nil) }
         let (process, result, timeout) = (host.process!, Result(), 8 * Self.transferTime)
         process.put(
-            .operation(Self.partition, operation, deadline: process.deadline(after: timeout)) { answer in
-                result.outcome.withLock { $0 = answer.outcome }
+            .operation(Self.partition, operation, deadline: process.deadline(after: timeout)) { response in
+                result.outcome.withLock { $0 = response.outcome }
             })
         cluster.time.run(for: timeout + 1_000_000) { result.outcome.withLock { $0 != nil } }
         return result.outcome.withLock { $0 }

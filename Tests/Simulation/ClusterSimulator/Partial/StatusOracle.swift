@@ -27,7 +27,7 @@ final class StatusOracle {
             if isRunning { check(core.snapshot(), isSettled: core.view.now - core.view.startedAt > 2_000) }
         }
         time.every(500_000) { [self] in
-            for host in cluster.controller.embedded where isRunning && time.now > host.process.answeredAt + 8_000_000 {
+            for host in cluster.controller.embedded where isRunning && time.now > host.process.respondedAt + 8_000_000 {
                 host.standbyState().map { check(standby: $0, of: host) }
             }
         }
@@ -80,7 +80,7 @@ final class StatusOracle {
         if health.verdict == .ok { time.fail(.health, "\(name) has no controller, but reports ok") }
         let isPeerServed = cluster.controller.embedded.contains { peer in
             let id = host.status.map?.node(named: peer.process.name)?.id
-            return id.map(host.status.connected.contains) == true && time.now < peer.process.answeredAt + 1_000_000
+            return id.map(host.status.connected.contains) == true && time.now < peer.process.respondedAt + 1_000_000
                 && time.now > peer.process.searchedAt + 5_000_000
         }
         guard isPeerServed else { return }

@@ -62,10 +62,10 @@ final class SteadyTraffic: @unchecked Sendable {
         guard let process = time.random.pick(cluster.hosts).process else { return }
         let (partition, name) = (operation.key!.partition(of: cluster.scenario.partitions), process.name)
         process.put(
-            .operation(partition, operation, deadline: process.deadline(after: timeout)) { [time] answer in
-                switch answer.outcome {
+            .operation(partition, operation, deadline: process.deadline(after: timeout)) { [time] result in
+                switch result.outcome {
                 case .refused, .unknown:
-                    onFailure(Failure(at: time.now, node: name, partition: Int(partition.rawValue)), answer.outcome)
+                    onFailure(Failure(at: time.now, node: name, partition: Int(partition.rawValue)), result.outcome)
                 default: break
                 }
             })

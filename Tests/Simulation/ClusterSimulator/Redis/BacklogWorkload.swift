@@ -40,7 +40,7 @@ final class BacklogWorkload: RedisWorkload {
 
     /// Call after the faults, before anything frees space.
     func drain(on hosts: [NodeHost]) {
-        let isFull = hosts.allSatisfy { $0.process?.core.disk.refusesWrites != false }
+        let isFull = hosts.allSatisfy { $0.process?.core.disk.rejectsWrites != false }
         // A batch whose outcome is unknown holds up its listener for 35 seconds.
         let deadline = time.now + 90_000_000
         for command in Array(repeating: "LPOP backlog", count: 10) + ["XACK feed g 19", "XTRIM feed MAXLEN 1"] {

@@ -63,9 +63,9 @@ final class RedisListener: ClientHost, @unchecked Sendable {
 
     private func send(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
         process.perform { [self] core in
-            var isAnswered = false
+            var isResponded = false
             let finish: (ApplicationReply) -> Void = { [self] reply in
-                if exchange(&isAnswered, with: true) { time.fail(.outcomes, "a message got a second response") }
+                if exchange(&isResponded, with: true) { time.fail(.outcomes, "a message got a second response") }
                 process.after(0) { completion(reply) }
             }
             guard let core else { return finish(.refused(.failed)) }

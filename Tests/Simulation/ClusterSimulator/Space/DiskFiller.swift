@@ -41,10 +41,10 @@ final class DiskFiller: @unchecked Sendable {
     private func state(of host: NodeHost) -> String {
         let volume = "free \(host.drive.freeBytes), live \(host.drive.volume?.liveBytes ?? 0)"
         guard let storage = host.process?.storage else { return "\(volume), down" }
-        let files = storage.journal.figures
+        let files = storage.journal.metrics
         return """
             \(volume), \(storage.diskCondition), unflushed \(storage.view.journalBytes), \(files.segments) segments of \
-            \(files.bytes), reserve \(files.reserveRoom ?? -1), ballast \(storage.folder.ballast.presentBytes)
+            \(files.bytes), reserve \(files.reserveSpace ?? -1), ballast \(storage.directory.ballast.presentBytes)
             """
     }
 
@@ -53,7 +53,7 @@ final class DiskFiller: @unchecked Sendable {
             let unflushed = host.process?.storage.view.journalBytes ?? 0
             // A transaction of three values is stored twice, with a margin, in both the journal and the backend.
             return host.drive.freeBytes < space.diskReserve * 5 / 4 + 15 * space.valueBytes + 2 * unflushed
-                || host.process?.storage.folder.ballast.isShort == true
+                || host.process?.storage.directory.ballast.isShort == true
         }
         if isShort { lastShortage = time.now }
     }
@@ -130,7 +130,7 @@ final class DiskFiller: @unchecked Sendable {
 
     /// Call after the faults. Other processes keep their space until the deletes are done.
     func check() {
-        let isFull = cluster.hosts.contains { $0.process?.core.disk.refusesWrites == true }
+        let isFull = cluster.hosts.contains { $0.process?.core.disk.rejectsWrites == true }
         if time.random.chance(0.3) {
             for host in cluster.hosts { host.drive.volume?.capacity += 1 << 24 }
             finish("reads", acknowledged.keys.sorted(), { .get($0) }) { [self] key, outcome in
@@ -160,8 +160,8 @@ final class DiskFiller: @unchecked Sendable {
     var missingReserve: String? {
         for host in cluster.hosts {
             guard let storage = host.process?.storage else { continue }
-            let files = storage.journal.figures
-            let missing = files.missingReserveBytes + storage.folder.ballast.usedBytes
+            let files = storage.journal.metrics
+            let missing = files.missingReserveBytes + storage.directory.ballast.usedBytes
             let needed =
                 space.diskReserve * 5 / 4 + 2
                 * max(storage.settings.segmentBytes, storage.settings.reserves.largestJournal)

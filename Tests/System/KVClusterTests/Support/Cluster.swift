@@ -8,16 +8,16 @@ final class Cluster: Sendable {
     let settings: ClusterSettings
     let addresses: ClusterSettings.Addresses
     let executable: String
-    let folder: String
+    let directory: String
     private let processes = Mutex<[String: TestProcess]>([:])
 
-    var configuration: String { "\(folder)/cluster.json" }
+    var configuration: String { "\(directory)/cluster.json" }
     var nodes: [String] { settings.nodes }
     var controller: HTTP { HTTP(port: addresses.controller) }
 
-    private init(_ settings: ClusterSettings, folder: String) throws {
+    private init(_ settings: ClusterSettings, directory: String) throws {
         self.settings = settings
-        self.folder = folder
+        self.directory = directory
         addresses = settings.addresses()
         executable = try Executable.path()
         try settings.json(addresses).write(toFile: configuration, atomically: true, encoding: .utf8)
@@ -31,9 +31,9 @@ final class Cluster: Sendable {
     ) async throws {
         await ClusterSlots.shared.take()
         do {
-            let folder = try TestFolder(in: TestFolder.buildDirectory)
-            defer { folder.remove() }
-            let cluster = try Cluster(settings, folder: folder.path)
+            let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+            defer { directory.remove() }
+            let cluster = try Cluster(settings, directory: directory.path)
             do {
                 if starting { try await cluster.start() }
                 try await body(cluster)
@@ -63,8 +63,8 @@ final class Cluster: Sendable {
     func start(_ name: String) throws {
         let arguments = name == "controller" ? ["controller"] : ["node", "--name", name]
         let process = try TestProcess(
-            executable, arguments + ["--config", configuration, "--stop-on-end-of-input"], log: "\(folder)/\(name)",
-            folder: folder)
+            executable, arguments + ["--config", configuration, "--stop-on-end-of-input"], log: "\(directory)/\(name)",
+            directory: directory)
         processes.withLock { $0[name] = process }
     }
 
@@ -137,10 +137,10 @@ final class Cluster: Sendable {
 
     /// Whether all members of the key's partition hold the same record, or nothing at all.
     func agrees(_ key: String, by server: HTTP? = nil) async throws -> Bool {
-        let answer = try await (server ?? controller).get("/replicas?key=\(key)")
-        if answer.status == 404, answer.json["code"].string == "not_found" { return true }
-        let replicas = answer.json["replicas"].list
-        return answer.status == 200 && replicas.count == 3 && replicas.allSatisfy { $0["agrees"].boolean == true }
+        let response = try await (server ?? controller).get("/replicas?key=\(key)")
+        if response.status == 404, response.json["code"].string == "not_found" { return true }
+        let replicas = response.json["replicas"].list
+        return response.status == 200 && replicas.count == 3 && replicas.allSatisfy { $0["agrees"].boolean == true }
     }
 
     /// Gives a node another backend in the configuration file. It takes effect when the node is restarted.
@@ -159,11 +159,12 @@ final class Cluster: Sendable {
         var environment = Executable.environment
         environment["KV_URL"] = "http://127.0.0.1:\(addresses.controller)"
         return try await run(
-            executable, arguments, input: input, log: "\(folder)/command", folder: folder, environment: environment)
+            executable, arguments, input: input, log: "\(directory)/command", directory: directory,
+            environment: environment)
     }
 
     /// Runs `kv` as a server that is expected to exit on its own.
     func failing(_ arguments: String...) async throws -> CommandResult {
-        try await run(executable, arguments, log: "\(folder)/command", folder: folder, within: .seconds(30))
+        try await run(executable, arguments, log: "\(directory)/command", directory: directory, within: .seconds(30))
     }
 }

@@ -7,14 +7,14 @@ struct ClusterSettings: Sendable {
     var backends = [String](repeating: "file", count: 4)
     var controllerBackend = "file"
     var partitions = 16
-    var securityFolder: String?
+    var securityDirectory: String?
     /// `nil` for the default.
     var replication: String?
     var heartbeat = 200
     var failAfter = 1_500
     var replaceAfter = 1_500
     /// Data directories other than `data/NAME`, by node name or `controller`.
-    var folders: [String: String] = [:]
+    var directories: [String: String] = [:]
     /// JSON objects, by name of the node.
     var limits: [String: String] = [:]
 
@@ -46,7 +46,7 @@ struct ClusterSettings: Sendable {
     func json(_ addresses: Addresses) -> String {
         let nodes = zip(self.nodes, backends).enumerated().map { index, node in
             let (name, backend) = node
-            let path = folders[name] ?? "data/\(name)"
+            let path = directories[name] ?? "data/\(name)"
             let limits = self.limits[name].map { ", \"limits\": \($0)" } ?? ""
             return """
                 {"name": "\(name)", "listen": "127.0.0.1:\(addresses.listen[index])",
@@ -57,11 +57,11 @@ struct ClusterSettings: Sendable {
         return """
             {
               "cluster": {"name": "\(name)", "partitions": \(partitions),
-                \(securityFolder.map { "\"security_folder\": \"\($0)\"," } ?? "")
+                \(securityDirectory.map { "\"security_folder\": \"\($0)\"," } ?? "")
                 \(replication.map { "\"replication\": \($0)," } ?? "")
                 "heartbeat_ms": \(heartbeat), "fail_after_ms": \(failAfter), "replace_after_ms": \(replaceAfter)},
               "controller": {"listen": "127.0.0.1:\(addresses.controller)",
-                "backend": {"type": "\(controllerBackend)", "path": "\(folders["controller"] ?? "data/controller")"}},
+                "backend": {"type": "\(controllerBackend)", "path": "\(directories["controller"] ?? "data/controller")"}},
               "nodes": [\(nodes.joined(separator: ",\n"))]
             }
             """

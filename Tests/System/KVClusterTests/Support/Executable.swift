@@ -9,7 +9,7 @@ enum Executable {
 
     static func path() throws -> String {
         if let path = ProcessInfo.processInfo.environment["KV_EXECUTABLE"] { return path }
-        let candidates = folders.map { $0.appending(path: "kv").path }
+        let candidates = directories.map { $0.appending(path: "kv").path }
         guard let path = candidates.first(where: FileManager.default.isExecutableFile) else {
             throw Missing(
                 description: "no kv executable; build it with swift build, or set KV_EXECUTABLE. Looked at: "
@@ -19,16 +19,16 @@ enum Executable {
     }
 
     /// Where builds put executables: next to the bundle, and then in the package's own debug directory.
-    private static var folders: [URL] {
-        var folders: [URL] = []
-        var folder = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
+    private static var directories: [URL] {
+        var directories: [URL] = []
+        var directory = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
         for _ in 0..<4 {
-            folder.deleteLastPathComponent()
-            folders.append(folder)
+            directory.deleteLastPathComponent()
+            directories.append(directory)
         }
         let package = Repository.root
-        folders.append(package.appending(path: ".build/debug"))
-        return folders
+        directories.append(package.appending(path: ".build/debug"))
+        return directories
     }
 
     /// This process's environment, without the variables that configure `kv`.

@@ -9,7 +9,7 @@ struct HTTP: Sendable {
     /// The seconds without data after which a server is considered dead.
     var silence = 30
 
-    struct Answer: Sendable {
+    struct Response: Sendable {
         var status: Int
         /// The header fields by lower-case name.
         var headers: [String: String]
@@ -34,7 +34,7 @@ struct HTTP: Sendable {
     /// - Throws: `Failure` if there was no complete response.
     func callAsFunction(
         _ method: String, _ target: String, _ headers: [String: String] = [:], body: [UInt8]? = nil
-    ) async throws -> Answer {
+    ) async throws -> Response {
         var text = "\(method) \(target) HTTP/1.1\r\nHost: localhost:\(port)\r\nConnection: close\r\n"
         for (name, value) in headers { text += "\(name): \(value)\r\n" }
         if let body { text += "Content-Length: \(body.count)\r\n" }
@@ -46,14 +46,14 @@ struct HTTP: Sendable {
         }
     }
 
-    func get(_ target: String, _ headers: [String: String] = [:]) async throws -> Answer {
+    func get(_ target: String, _ headers: [String: String] = [:]) async throws -> Response {
         try await self("GET", target, headers)
     }
 
     /// Puts a value as JSON.
     func put(
         _ key: String, _ value: String, query: String = "", _ headers: [String: String] = [:]
-    ) async throws -> Answer {
+    ) async throws -> Response {
         let body = "{\"value\":\"\(value)\"}"
         return try await self(
             "PUT", "/kv/\(key)\(query)", headers.merging(["Content-Type": "application/json"]) { own, _ in own },
@@ -94,7 +94,7 @@ struct HTTP: Sendable {
 
     private static let noSignal = Int32(MSG_NOSIGNAL)
 
-    private static func parse(_ bytes: [UInt8], isHead: Bool) throws -> Answer {
+    private static func parse(_ bytes: [UInt8], isHead: Bool) throws -> Response {
         guard let end = bytes.firstRange(of: Array("\r\n\r\n".utf8)) else {
             throw Failure(description: "the connection ended after \(bytes.count) bytes of an answer")
         }
@@ -115,7 +115,7 @@ struct HTTP: Sendable {
         } else if !isHead, let length = headers["content-length"].flatMap({ Int($0) }), length != rest.count {
             throw Failure(description: "\(rest.count) of \(length) bytes of an answer's body")
         }
-        return Answer(status: status, headers: headers, body: body)
+        return Response(status: status, headers: headers, body: body)
     }
 
     private static func unchunked(_ bytes: [UInt8]) throws -> [UInt8] {

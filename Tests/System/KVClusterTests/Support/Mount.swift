@@ -7,34 +7,34 @@ enum Mount {
     /// Whether this process may mount, which it finds out by trying.
     static func isPossible() async throws -> Bool {
         guard geteuid() == 0, FileManager.default.isExecutableFile(atPath: "/bin/mount") else { return false }
-        let folder = try TestFolder(in: TestFolder.buildDirectory)
-        defer { folder.remove() }
-        let mount = "\(folder.path)/mount"
+        let directory = try TestDirectory(in: TestDirectory.buildDirectory)
+        defer { directory.remove() }
+        let mount = "\(directory.path)/mount"
         try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)
-        guard try await change("mount", ["-t", "tmpfs", "-o", "size=1m", "tmpfs", mount], folder.path) else {
+        guard try await change("mount", ["-t", "tmpfs", "-o", "size=1m", "tmpfs", mount], directory.path) else {
             return false
         }
-        return try await change("umount", [mount], folder.path)
+        return try await change("umount", [mount], directory.path)
     }
 
-    /// Mounts a file system at `path`, in `folder`, for `body`, and unmounts it afterwards.
+    /// Mounts a file system at `path`, in `directory`, for `body`, and unmounts it afterwards.
     static func with(
-        _ options: String, at path: String, in folder: String, _ body: () async throws -> Void
+        _ options: String, at path: String, in directory: String, _ body: () async throws -> Void
     ) async throws {
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        guard try await change("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path], folder) else {
+        guard try await change("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path], directory) else {
             throw TestProcess.Failure(description: "can't mount \(path)")
         }
         do {
             try await body()
         } catch {
-            _ = try await change("umount", ["-l", path], folder)
+            _ = try await change("umount", ["-l", path], directory)
             throw error
         }
-        _ = try await change("umount", ["-l", path], folder)
+        _ = try await change("umount", ["-l", path], directory)
     }
 
-    private static func change(_ program: String, _ arguments: [String], _ folder: String) async throws -> Bool {
-        try await run("/bin/\(program)", arguments, log: "\(folder)/\(program)").status == 0
+    private static func change(_ program: String, _ arguments: [String], _ directory: String) async throws -> Bool {
+        try await run("/bin/\(program)", arguments, log: "\(directory)/\(program)").status == 0
     }
 }

@@ -25,12 +25,12 @@ final class TestProcess: Sendable {
 
     /// - Parameter log: output and errors are appended to this path, with the suffixes `.out` and `.err`.
     init(
-        _ executable: String, _ arguments: [String], log: String, folder: String? = nil,
+        _ executable: String, _ arguments: [String], log: String, directory: String? = nil,
         environment: [String: String] = Executable.environment
     ) throws {
         // `exec` keeps the process ID.
         let command =
-            folder.map { ["/bin/sh", "-c", "cd \"$0\" && exec \"$@\"", $0, executable] + arguments }
+            directory.map { ["/bin/sh", "-c", "cd \"$0\" && exec \"$@\"", $0, executable] + arguments }
             ?? [executable] + arguments
         outputPath = log + ".out"
         errorPath = log + ".err"
@@ -182,11 +182,11 @@ struct CommandResult {
 
 /// Runs a program to completion, and kills it if it is still running after `limit`.
 func run(
-    _ executable: String, _ arguments: [String], input: String = "", log: String, folder: String? = nil,
+    _ executable: String, _ arguments: [String], input: String = "", log: String, directory: String? = nil,
     environment: [String: String] = Executable.environment, within limit: Duration = .seconds(60)
 ) async throws -> CommandResult {
     let process = try TestProcess(
-        executable, arguments, log: "\(log)-\(UInt32.random(in: .min ... .max))", folder: folder,
+        executable, arguments, log: "\(log)-\(UInt32.random(in: .min ... .max))", directory: directory,
         environment: environment)
     process.finishInput(Array(input.utf8))
     let status = await process.ending(within: limit)

@@ -44,13 +44,13 @@ final class WriteLog: Sendable {
     @discardableResult func put(_ key: String, _ value: String, to server: HTTP, timeout: Int = 5_000) async -> Int? {
         begin(key, value)
         do {
-            let answer = try await server.put(key, value, query: "?timeout=\(timeout)")
-            if answer.status == 200 {
+            let response = try await server.put(key, value, query: "?timeout=\(timeout)")
+            if response.status == 200 {
                 acknowledge(key, value)
-            } else if answer.json["outcome"].string == "not_applied" {
+            } else if response.json["outcome"].string == "not_applied" {
                 notApplied(key, value)
             }
-            return answer.status
+            return response.status
         } catch {
             return nil
         }
@@ -63,9 +63,10 @@ final class WriteLog: Sendable {
             try await eventually("\(key) can be read", file: sourceLocation.fileID, line: sourceLocation.line) {
                 [200, 404].contains(try await server.get("/kv/\(key)").status)
             }
-            let answer = try await server.get("/kv/\(key)")
+            let response = try await server.get("/kv/\(key)")
             #expect(
-                allows(key, answer.json["value"].string), "\(key) is \(answer.text)", sourceLocation: sourceLocation)
+                allows(key, response.json["value"].string), "\(key) is \(response.text)", sourceLocation: sourceLocation
+            )
         }
     }
 }

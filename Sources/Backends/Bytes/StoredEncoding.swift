@@ -1,0 +1,39 @@
+import KVProtocols
+
+/// The encoding of values in a `RawStore`: a record is its header and its value, and metadata is a checksum and its
+/// value. Decoding returns `nil` for bytes that fail verification.
+enum StoredEncoding {
+    static let checksumLength = 4
+
+    /// - Parameter bytes: at least the beginning of a record.
+    static func header(_ bytes: UnsafeRawBufferPointer, longest: Int) -> RecordHeader? {
+        bytes.count <= longest ? RecordHeader(bytes) : nil
+    }
+
+    /// Copies the value once.
+    static func record(_ bytes: UnsafeRawBufferPointer, of key: Key, longest: Int) -> Record? {
+        guard let header = header(bytes, longest: longest), bytes.count - RecordHeader.length == header.valueLength
+        else { return nil }
+        return header.verifiedRecord(of: key, value: UnsafeRawBufferPointer(rebasing: bytes[RecordHeader.length...]))
+    }
+
+    /// A little-endian CRC-32C of the place, the name and the value, followed by the value.
+    static func metadata(_ value: [UInt8], _ scope: MetadataScope, _ name: String) -> [UInt8] {
+        withUnsafeBytes(of: checksum(scope, name, value).littleEndian) { Array($0) } + value
+    }
+
+    static func metadata(stored: UnsafeRawBufferPointer, _ scope: MetadataScope, _ name: String) -> [UInt8]? {
+        guard 0...MetadataScope.maximumValueLength ~= stored.count - checksumLength else { return nil }
+        let value = Array(stored.dropFirst(checksumLength))
+        let checksum = UInt32(littleEndian: stored.loadUnaligned(as: UInt32.self))
+        return checksum == self.checksum(scope, name, value) ? value : nil
+    }
+
+    private static func checksum(_ scope: MetadataScope, _ name: String, _ value: [UInt8]) -> UInt32 {
+        var crc = CRC32C()
+        crc.update(UInt64(RawMapID(scope).partition) << 32 | UInt64(name.utf8.count))
+        crc.update(Array(name.utf8))
+        crc.update(value)
+        return crc.value
+    }
+}

@@ -1,0 +1,158 @@
+import KVProtocols
+
+/// The backend's directories, and the functions that read their files.
+///
+/// This is a class, so that a reader keeps all directories open with one reference.
+final class FileDirectories: Sendable {
+    /// The longest value that the backend stores, in bytes.
+    static let longestValue = 64 << 20
+    static let hidden = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
+
+    /// The data directory itself: one file per live key.
+    let values: OpenDirectory
+    /// One empty file per deleted key.
+    let tombstones: OpenDirectory
+    /// One file per metadata value. It holds a CRC-32C of the name and the value, followed by the value.
+    let metadata: OpenDirectory
+    /// Files that are incomplete or not synced yet.
+    let temporary: OpenDirectory
+    /// Whether the hidden directories were created just now. If so, the existing files were never records.
+    let isNew: Bool
+
+    init(_ path: String) throws(StorageError) {
+        values = try OpenDirectory(opening: path)
+        isNew = !values.exists(FileDirectories.hidden[0])
+        tombstones = try OpenDirectory(FileDirectories.hidden[0], in: values)
+        metadata = try OpenDirectory(FileDirectories.hidden[1], in: values)
+        temporary = try OpenDirectory(FileDirectories.hidden[2], in: values)
+    }
+
+    /// Shares the directories of `other` under a separate reference count, so that threads don't contend for one
+    /// counter.
+    init(sharing other: FileDirectories) {
+        values = other.values
+        tombstones = other.tombstones
+        metadata = other.metadata
+        temporary = other.temporary
+        isNew = other.isNew
+    }
+
+    subscript(place: KeyIndex.Place) -> OpenDirectory {
+        switch place {
+        case .value: values
+        case .tombstone: tombstones
+        }
+    }
+
+    /// - Throws: `.damaged` if one of the directories was deleted.
+    func requirePresent() throws(StorageError) {
+        guard let name = FileDirectories.hidden.first(where: values.isMissing) else { return }
+        throw StorageError(
+            .damaged,
+            "writes are rejected because a directory of the backend was deleted while in use; if there is no other "
+                + "replica, save a snapshot before stopping the node", path: "\(values.path)/\(name)")
+    }
+
+    // MARK: Records
+
+    /// The header of a key's record; `nil` if the file is missing.
+    /// - Throws: `.damaged` if the file has no header, or the header doesn't match the file.
+    func header(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> RecordHeader? {
+        try withFile(place, key) { file throws(StorageError) in
+            let header = try FileDirectories.header(of: file, place)
+            guard header.valueLength == (try file.length()) else { throw FileDirectories.corruption("") }
+            return header
+        }
+    }
+
+    /// The verified record of a key; `nil` when the file is missing.
+    func record(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> Record? {
+        try withFile(place, key) { file throws(StorageError) in
+            let header = try FileDirectories.header(of: file, place)
+            // A corrupt length must not cause an allocation of gigabytes.
+            guard header.valueLength <= FileDirectories.longestValue else { throw FileDirectories.corruption("") }
+            // Reads one byte more than expected, to detect a longer file without querying its length.
+            guard let value = try file.read(header.valueLength, atMost: header.valueLength + 1) else {
+                throw FileDirectories.corruption("")
+            }
+            let record = header.record(value: value)
+            guard record.isIntact(for: key) else { throw FileDirectories.corruption("") }
+            return record
+        }
+    }
+
+    /// Runs `body` with a key's open file, and adds the file's path to its errors; `nil` when there is no file.
+    @inline(__always)
+    private func withFile<Result>(
+        _ place: KeyIndex.Place, _ key: Key, _ body: (borrowing OpenFile) throws(StorageError) -> Result
+    ) throws(StorageError) -> Result? {
+        let directory = self[place]
+        return try FileName.withName(of: key) { name throws(StorageError) in
+            guard let file = try directory.file(name) else { return nil }
+            do throws(StorageError) {
+                return try body(file)
+            } catch {
+                var error = error
+                error.path = "\(directory.path)/\(String(cString: name))"
+                throw error
+            }
+        }
+    }
+
+    /// Reads the header from the attribute. Only regular files can have one, so anything else at a record's path counts
+    /// as corruption.
+    private static func header(of file: borrowing OpenFile, _ place: KeyIndex.Place) throws(StorageError)
+        -> RecordHeader
+    {
+        guard let header = try file.header(), header.isTombstone == (place == .tombstone) else { throw corruption("") }
+        return header
+    }
+
+    static func corruption(_ path: String) -> StorageError {
+        StorageError(
+            .damaged,
+            """
+            the file fails verification against its attribute \(OpenFile.headerAttribute): it was modified, \
+            replaced or corrupted, and must be repaired from another replica
+            """, path: path)
+    }
+
+    // MARK: Metadata
+
+    static func name(_ scope: MetadataScope, _ name: String) -> String {
+        switch scope {
+        case .node: "node.\(name)"
+        case .partition(let partition): metadataPrefix(partition) + name
+        }
+    }
+
+    static func metadataPrefix(_ partition: PartitionID) -> String { "partition.\(partition.rawValue)." }
+
+    /// The name of the file that marks a wipe in progress. The next process that opens the backend completes the wipe.
+    static func wipeMark(_ partition: PartitionID) -> String { "\(wipeMarkPrefix)\(partition.rawValue)" }
+    static let wipeMarkPrefix = "wiping."
+
+    static func metadataContent(_ name: String, _ value: [UInt8]) -> [UInt8] {
+        let checksum = CRC32C.checksum(Array(name.utf8) + value)
+        return (0..<4).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
+    }
+
+    /// The verified value of the file; `nil` when it is missing.
+    func metadataValue(_ name: String) throws(StorageError) -> [UInt8]? {
+        guard let file = try metadata.file(name) else { return nil }
+        let length = try file.length()
+        let path = "\(metadata.path)/\(name)"
+        guard length <= MetadataScope.maximumValueLength + 4, let content = try file.read(length, atMost: length) else {
+            throw FileDirectories.corruption(path)
+        }
+        let value = Array(content.dropFirst(4))
+        guard content == FileDirectories.metadataContent(name, value) else {
+            throw StorageError(
+                .damaged,
+                """
+                the file fails verification; restore the data directory, or \(StorageError.rebuildAdvice)
+                """, path: path)
+        }
+        return value
+    }
+}

@@ -1,0 +1,72 @@
+#if LMDB
+import KVProtocols
+import Synchronization
+
+import Glibc
+
+/// An entry in the list of directories that are open in this process. A process must not open an environment twice,
+/// because closing one handle would release the file locks of the other.
+struct LMDBDirectory: Sendable {
+    private struct Identity: Hashable {
+        var device: UInt64
+        var inode: UInt64
+    }
+
+    private static let open = Mutex<Set<Identity>>([])
+    private let identity: Identity
+
+    /// Adds the directory to the list.
+    /// - Throws: `.inUse` if it is already open, `.io` or `.readOnly` if it can't be used.
+    init(claiming path: String) throws(StorageError) {
+        var status = stat()
+        guard stat(path, &status) == 0, access(path, W_OK) == 0 else {
+            throw LMDBError(code: errno).storageError("cannot open the directory", path: path)
+        }
+        let identity = Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
+        let table = LMDBDirectory.table(in: path)
+        let isFree = LMDBDirectory.open.withLock { open in
+            if let table, open.contains(table) { return false }
+            return open.insert(identity).inserted
+        }
+        guard isFree else {
+            throw StorageError(
+                .inUse,
+                """
+                this process already has the directory open; close that backend first, or give each backend its \
+                own directory
+                """,
+                path: path)
+        }
+        self.identity = identity
+    }
+
+    /// Makes the names of the files durable, as LMDB syncs only their content.
+    static func sync(_ path: String) throws(LMDBError) {
+        let descriptor = Self.openDirectory(path)
+        guard descriptor >= 0 else { throw LMDBError(code: errno) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw LMDBError(code: errno) }
+    }
+
+    private static func openDirectory(_ path: String) -> Int32 {
+        Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    }
+
+    private static func table(in path: String) -> Identity? {
+        var status = stat()
+        guard stat("\(path)/lock.mdb", &status) == 0 else { return nil }
+        return Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
+    }
+
+    /// For an environment that can't be closed: its reader table stays claimed, so the directory can be opened again
+    /// only after its files were moved away.
+    func abandon(_ path: String) {
+        if let table = LMDBDirectory.table(in: path) { LMDBDirectory.open.withLock { _ = $0.insert(table) } }
+        release()
+    }
+
+    func release() {
+        LMDBDirectory.open.withLock { _ = $0.remove(identity) }
+    }
+}
+#endif

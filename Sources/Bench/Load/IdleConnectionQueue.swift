@@ -1,0 +1,32 @@
+/// A queue of the idle connections, in the order in which they became free. Confined to one event loop.
+///
+/// Taking and adding cost O(1), because thousands of connections may be waiting for scheduled operations.
+struct IdleConnectionQueue<Dialect: LoadDialect> {
+    private var ring: [LoadConnection<Dialect>] = []
+    private var head = 0
+
+    var isEmpty: Bool { head == ring.count }
+
+    /// Adds a connection, which must not already be in the queue.
+    mutating func add(_ connection: LoadConnection<Dialect>) { ring.append(connection) }
+
+    /// - Returns: the connection that has waited longest; `nil` if all are busy.
+    mutating func take() -> LoadConnection<Dialect>? {
+        guard head < ring.count else { return nil }
+        let connection = ring[head]
+        head += 1
+        // Taken entries are dropped once they make up more than half of the array.
+        if head * 2 > ring.count {
+            ring.removeFirst(head)
+            head = 0
+        }
+        return connection
+    }
+
+    /// O(n), for closed connections and for the end of a phase.
+    mutating func remove(where isGone: (LoadConnection<Dialect>) -> Bool) {
+        ring.removeFirst(head)
+        head = 0
+        ring.removeAll(where: isGone)
+    }
+}

@@ -1,0 +1,10 @@
+import Synchronization
+
+/// A flag that stops all worker threads together, once their work has become pointless.
+final class LoadStopFlag: Sendable {
+    private let flag = Atomic<Bool>(false)
+
+    var isSet: Bool { flag.load(ordering: .relaxed) }
+
+    func set() { flag.store(true, ordering: .relaxed) }
+}

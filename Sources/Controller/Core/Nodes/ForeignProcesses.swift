@@ -1,0 +1,69 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+import Logging
+
+/// Reports running processes that do not belong to this cluster: copies of members, and nodes of other clusters or of
+/// another continuation of this one.
+///
+/// They are tracked separately from `Rejections`, because a rejection under a member's name counts against the member.
+struct ForeignProcesses {
+    private static let maximumNamed: Int = 8
+
+    private var copies: [String: (address: String, at: Int)] = [:]
+    private var strangers: [String: (cluster: UInt64, at: Int)] = [:]
+    private var diverged = Claimants()
+
+    mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
+
+    /// The nodes of another continuation from which the controller or any member has received a heartbeat.
+    func divergedNames(_ view: ClusterView) -> [String] {
+        let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
+        let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }
+        return Array(Set(reported + diverged.names(now: view.now)).sorted().prefix(Self.maximumNamed))
+    }
+
+    mutating func note(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+        let name: String = heartbeat.name
+        guard copies.updateValue((heartbeat.address, view.now), forKey: name) == nil else { return }
+        events.log(.alarmRaised, .error, Self.message(name, heartbeat.address), node: name, code: .nodeRejected)
+    }
+
+    mutating func note(stranger heartbeat: Heartbeat, now: Int, logger: Logger) {
+        let name = String(heartbeat.name.prefix(63))
+        guard strangers[name] != nil || strangers.count < ControllerSettings.maximumNodes,
+            strangers.updateValue((heartbeat.cluster, now), forKey: name) == nil
+        else { return }
+        logger.warning(
+            "heartbeat from another cluster", metadata: ["kv.node": "\(name)", "cluster_id": "\(heartbeat.cluster)"])
+    }
+
+    /// Forgets the processes that have stopped sending heartbeats.
+    mutating func expire(before time: Int, events: EventRecorder) {
+        strangers = strangers.filter { $0.value.at >= time }
+        for name in copies.filter({ $0.value.at < time }).keys.sorted() {
+            copies[name] = nil
+            events.log(.alarmCleared, .info, "The copy of \(name) has stopped", node: name, code: .nodeRejected)
+        }
+    }
+
+    var reasons: [Reason] {
+        copies.sorted { $0.key < $1.key }.map { Reason(.nodeRejected, Self.message($0, $1.address), node: $0) }
+    }
+
+    var notes: [String] {
+        guard !strangers.isEmpty else { return [] }
+        let named: [String] = strangers.sorted { $0.key < $1.key }.prefix(Self.maximumNamed).map {
+            "\($0) (cluster ID \($1.cluster))"
+        }
+        return [
+            "Heartbeats from another cluster are arriving from \(named.joined(separator: ", ")). If this cluster was "
+                + "created by mistake, stop it and restore its nodes' data directories. Otherwise stop those nodes"
+        ]
+    }
+
+    private static func message(_ name: String, _ address: String) -> String {
+        "A second process, which advertises \(address), runs on a copy of the data directory of \(name) and was "
+            + "rejected. \(name) is not affected. Stop the copy"
+    }
+}

@@ -1,0 +1,45 @@
+import KVPlacement
+import KVProtocols
+
+/// The in-memory history that the health status needs between two calls.
+struct HealthHistory {
+    /// The maximum duration of a planned leader change: the operations in flight, an election and one retry of it.
+    private static let handoverMilliseconds = 2_000
+    /// The longest pause between two moves of one plan.
+    static let planningMilliseconds = 10_000
+    /// How long an operator has to start a node's process after adding the node to the configuration.
+    private static let joiningMilliseconds = 60_000
+
+    private(set) var gaps: LeadershipGaps
+    private(set) var replicas: ReplicaGaps
+    /// When each partition was last known to reject writes.
+    private(set) var lastOutages: [Int: Int] = [:]
+    /// When the map last changed, and to which epoch.
+    private(set) var map: (epoch: UInt64, since: Int)
+    /// The system partition's membership, and the epoch of the first map in which this process saw it.
+    private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
+    /// Until this time, a configured node without a heartbeat counts as one that an operator is adding.
+    let addingUntil: Int
+
+    /// - Parameter map: the map stored by an earlier process.
+    init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
+        gaps = LeadershipGaps(tolerated: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
+        replicas = ReplicaGaps(tolerated: gaps.tolerated)
+        self.map = (map?.epoch ?? 0, now)
+        addingUntil = map == nil ? now : now + Self.joiningMilliseconds
+    }
+
+    /// Call every 100 ms.
+    mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
+        gaps.step(isLed: leaders.map { $0 != nil }, now: now)
+        replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
+        for index in health.indices where !health[index].writes { lastOutages[index] = now }
+        if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
+        if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
+    }
+
+    /// A node whose map has at least this epoch knows the current membership of the system partition.
+    func epoch(ofSystemIn current: ClusterMap) -> UInt64 {
+        current.system == system.membership ? system.mapEpoch : current.epoch
+    }
+}

@@ -1,0 +1,35 @@
+internal import KVController
+internal import KVSystem
+internal import NIOCore
+internal import Synchronization
+
+/// The nodes that have recently been slow to respond to a request. A hung node accepts connections but never responds,
+/// so other nodes are tried first until the controller notices its missing heartbeats.
+final class SlowNodes: Sendable {
+    /// How long a node is avoided. After that, its missing heartbeats show the problem.
+    private static let lasting = TimeAmount.seconds(3)
+
+    private let until = Mutex<[String: NIODeadline]>([:])
+
+    func add(_ node: NodeEndpoint) {
+        until.locked { until in
+            let now = NIODeadline.now()
+            until = until.filter { $0.value > now }
+            until[node.name] = now + SlowNodes.lasting
+        }
+    }
+
+    func remove(_ node: NodeEndpoint) {
+        until.locked { if !$0.isEmpty { $0[node.name] = nil } }
+    }
+
+    /// The same nodes, with those that are neither doubtful nor recently slow first.
+    func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
+        let doubted = until.locked { until in
+            let now = NIODeadline.now()
+            return Set(until.filter { $0.value > now }.keys)
+        }
+        func rank(_ node: NodeEndpoint) -> Int { (node.isDoubtful ? 2 : 0) + (doubted.contains(node.name) ? 1 : 0) }
+        return (0...3).flatMap { wanted in nodes.filter { rank($0) == wanted } }
+    }
+}

@@ -1,0 +1,86 @@
+import KVProtocols
+
+/// Kills a worker before a sync reaches the disk, lets a second worker open its files, and then simulates a power cut.
+///
+/// The second worker sees everything that the first one wrote, because it is in the page cache, although none of it may
+/// be on disk. Everything that the second worker reads or acknowledges must survive nevertheless.
+struct RestartAfterKill {
+    private let store: ConformanceStore
+    private let suite: ConformanceSuite
+    private let workload: Workload
+    private let scratch: ScratchDirectory
+    private let images: ScratchDirectory
+
+    init(_ store: ConformanceStore) throws {
+        self.store = store
+        suite = store.suite
+        workload = Workload(seed: suite.seed, isLong: false)
+        scratch = try ScratchDirectory(in: suite.temporaryFolder)
+        images = try ScratchDirectory.inMemory(for: suite)
+    }
+
+    func run() throws {
+        let observer = try runFirstWorker(killedAt: nil)
+        let trace = observer.recorder.trace
+        if let gap = trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
+        let model = CrashModel(trace)
+        var phase = Mark.opening
+        var points: [FaultPoint] = []
+        let numbers = Dictionary(uniqueKeysWithValues: observer.events.map { ($0.value, $0.key) })
+        for (index, event) in trace.events.enumerated() {
+            if case .mark(let mark) = event { phase = mark }
+            guard let number = numbers[index], model.isEffective(barrier: index) else { continue }
+            points.append(FaultPoint(number: number, phase: phase, what: trace.describe(index)))
+        }
+        let chosen = FaultPoint.some(of: points, atMost: suite.isLong ? 200 : 20, seed: suite.seed)
+        var judged = 0
+        for (number, point) in chosen.enumerated() {
+            do {
+                if try check(point) { judged += 1 }
+            } catch let failure as ConformanceFailure {
+                throw ConformanceFailure(
+                    """
+                    after the process was killed at \"\(point.what)\" following \"\(point.phase.text)\" and the \
+                    store was reopened: \(failure.message)
+                    """)
+            }
+            if number % 10 == 9 { suite.progress("\(number + 1) of \(chosen.count) restarts after a kill") }
+        }
+        guard judged > 0 else { throw ConformanceSkip("the backend made no sync call that could be interrupted") }
+    }
+
+    private var directory: String { "\(scratch.path)/store" }
+
+    private func runFirstWorker(killedAt target: Int?) throws -> KillObserver {
+        let directory = try scratch.empty("store")
+        let observer = KillObserver(try suite.recorder(of: directory), target: target)
+        let life = try TracedRun.watch(
+            suite.worker, suite.job(.workload, in: directory), scratch: "\(scratch.path)/worker", observer)
+        if !observer.hasKilled { _ = try WorkerOutcome.check(life.marks, life.end, life.errorOutput) }
+        return observer
+    }
+
+    /// - Returns: whether there was anything to check.
+    private func check(_ point: FaultPoint) throws -> Bool {
+        let observer = try runFirstWorker(killedAt: point.number)
+        // The backend's threads may run in a different order this time.
+        guard observer.hasKilled, observer.isComplete else { return false }
+        let recorder = observer.recorder
+        let kill = recorder.trace.events.count
+        recorder.ignoresSyncs = false
+        try TracedRun.run(
+            suite.worker, suite.job(.secondLife, in: directory), scratch: "\(scratch.path)/worker", recorder)
+        if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
+        let model = CrashModel(recorder.trace)
+        let check = CrashCheck(suite.factory, suite.options, model, workload)
+        try check.checkShown(isAtomic: store.backend.capabilities.atomicBatches)
+        var plan = CrashPlan(
+            model, seed: suite.seed, bound: suite.isLong ? 400 : 30, isLong: suite.isLong,
+            secondLife: kill...recorder.trace.events.count)
+        for state in plan.states() {
+            try check.check(state, in: images.empty("image"))
+            store.figures.crashStates += 1
+        }
+        return true
+    }
+}

@@ -1,0 +1,26 @@
+import Glibc
+import KVProtocols
+
+/// Runs in the worker: opens the files of a killed worker, reports their content, applies one more batch, and exits
+/// without closing the store.
+struct RestartRun {
+    let job: WorkerJob
+    let factory: BackendFactory
+
+    func run() throws {
+        let workload = Workload(seed: job.seed, isLong: job.isLong)
+        let backend = try job.open(factory)
+        let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.names)
+        let operations = workload.batches.reduce(0) { $0 + $1.count }
+        guard let shown = (0...operations).first(where: { workload.state(afterOperations: $0) == found }) else {
+            throw ConformanceFailure("after a kill, the store reopened with content that it never had")
+        }
+        Mark.shown(shown).write()
+        Mark.begin(workload.batches.count).write()
+        try backend.apply(workload.secondLife)
+        Mark.acknowledged(workload.batches.count).write()
+        Mark.finished.write()
+        // Exit without running deinitializers, because they would change the state on disk.
+        _exit(0)
+    }
+}

@@ -1,0 +1,136 @@
+import KVProtocols
+import KVStorage
+import KVSystem
+import Synchronization
+
+/// The state of a node's relationship with its controller: whether it trusts the controller, and which reports it must
+/// send in addition to statistics. Heartbeats update it, and the node's status reads it.
+final class ControllerSession: Sendable {
+    private struct State {
+        var trust = ControllerTrust()
+        var position: StartPosition
+        var objection: ControllerTrust.Objection?
+        var sentence: String?
+        var rejoinReason: String?
+        /// The controller that must be sent this node's `Holdings`; 0 means the next one that responds.
+        var holdingsRecipient: UInt64?
+        /// The last controller that was sent the holdings unsolicited.
+        var told: UInt64?
+        var checksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
+        var aside: [String]?
+        var asideSeen: UInt64 = 0
+        var trafficAt: UInt64 = 0
+    }
+
+    /// The interval between checks for whether an operator has removed the directories that were moved aside.
+    private static let asideMilliseconds: UInt64 = 10_000
+    private static let trafficMilliseconds: UInt64 = 4_900
+
+    private let directory: DataDirectory
+    private let state: Mutex<State>
+
+    /// - Parameter found: the journal's position before this process wrote anything.
+    init(directory: DataDirectory, found: UInt64) {
+        self.directory = directory
+        state = Mutex(State(position: StartPosition(found: found)))
+    }
+
+    /// Why the controller's last reply was ignored, as a human-readable sentence.
+    var distrustReason: String? { state.locked { $0.sentence } }
+
+    /// Why this node must restart with an empty data directory; `nil` if it need not.
+    var rejoinReason: String? { state.locked { $0.rejoinReason } }
+
+    /// Decides whether to trust a reply.
+    /// - Returns: whether the reply is trusted, and the objection to it if that has changed.
+    func evaluate(
+        _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
+    ) -> (isTrusted: Bool, news: String?) {
+        state.locked { state in
+            if let ballot = reply.ballot, ballot != .zero {
+                let isForeign = reply.cluster != cluster
+                guard isForeign || state.trust.follow(ballot, now: now) else { return (false, nil) }
+            } else if let number = reply.controller {
+                state.trust.noteResponse(number, now: now)
+            }
+            let objection = state.trust.objection(to: reply, cluster: cluster, epoch: epoch)
+            let isNews = objection != state.objection
+            state.objection = objection
+            state.sentence = objection?.sentence(cluster: cluster, epoch: epoch)
+            return (objection == nil, isNews ? state.sentence : nil)
+        }
+    }
+
+    /// The journal position to report to the controller: see `StartPosition`.
+    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.shown(durable) } }
+    func welcomed() { state.locked { $0.position.welcomed() } }
+
+    /// When this is not `nil`, the next heartbeat carries this node's holdings.
+    var holdingsRecipient: UInt64? { state.locked { $0.holdingsRecipient } }
+
+    /// - Parameter controller: the controller to send the holdings to once, unsolicited; 0 if the controller requested
+    ///   them.
+    func scheduleHoldings(to controller: UInt64 = 0) {
+        state.locked { state in
+            guard controller == 0 || state.told != controller else { return }
+            state.holdingsRecipient = controller
+        }
+    }
+
+    /// Records that the heartbeat with the holdings was delivered.
+    func delivered(_ holdingsRecipient: UInt64?) {
+        state.locked { state in
+            guard let holdingsRecipient else { return }
+            state.holdingsRecipient = nil
+            if holdingsRecipient != 0 { state.told = holdingsRecipient }
+        }
+    }
+
+    /// The checksum of the node's map. O(partitions) for a new map, O(1) after that.
+    func checksum(of map: ClusterMap) -> UInt32 {
+        state.locked { state in
+            if let known = state.checksum, known.cluster == map.cluster, known.epoch == map.epoch { return known.value }
+            let value = map.checksum
+            state.checksum = (map.cluster, map.epoch, value)
+            return value
+        }
+    }
+
+    /// The directories with this node's earlier data, which were moved aside when it restarted as a new member; `nil`
+    /// once an operator has removed them all. Reads the disk at most every 10 seconds.
+    func setAside(now: UInt64) -> [String]? {
+        let known = state.locked { state -> [String]? in
+            if state.aside != nil, now < state.asideSeen + Self.asideMilliseconds { return state.aside }
+            state.asideSeen = now
+            return nil
+        }
+        if let known { return known.isEmpty ? nil : known }
+        // Only startup adds such directories, so the data directory, which may have many entries, is listed only once.
+        let found = directory.keptAside(of: state.locked { $0.aside })
+        state.locked { $0.aside = found }
+        return found.isEmpty ? nil : found
+    }
+
+    /// Whether the next report of client traffic to the controller is due. It is sent every 5 seconds.
+    func isTrafficDue(now: UInt64) -> Bool {
+        state.locked { state in
+            guard now >= state.trafficAt + Self.trafficMilliseconds else { return false }
+            state.trafficAt = now
+            return true
+        }
+    }
+
+    /// Records that the controller has replaced this node with a new member. The node then moves its data aside and
+    /// restarts as that member.
+    func requireRejoin(because reason: String) { state.locked { $0.rejoinReason = reason } }
+}
+
+/// Thrown by `Node.run` if the controller has made the node a new member while it holds data. The caller moves the data
+/// aside (`DataDirectory.setAside`) and restarts the node. The node has stopped cleanly and released its data
+/// directory.
+public struct NodeReplaced: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Why the controller made the node a new member.
+    public var reason: String
+
+    public var description: String { "the node is rejoining with an empty data directory: \(reason)" }
+}

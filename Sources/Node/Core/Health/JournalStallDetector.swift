@@ -1,0 +1,40 @@
+/// Detects stalled journal syncs. To clients, a stall of several seconds looks like a lost quorum, and nothing else
+/// shows which node's disk caused it.
+struct JournalStallDetector {
+    enum Finding: Hashable {
+        case stalled
+        case over(milliseconds: UInt64)
+    }
+
+    /// A sync that takes this many milliseconds is a stall, not just a slow sync.
+    static let timeout: UInt64 = 1_000
+    /// A longer gap between two calls means that the process itself was delayed, for example paused, which is not
+    /// evidence of a disk problem.
+    private static let longestGap: UInt64 = 500
+
+    private var durable: UInt64 = 0
+    /// When the journal last made progress, or had nothing to sync.
+    private var since: UInt64 = 0
+    private var lookedAt: UInt64 = 0
+    private var isStalled = false
+
+    /// How long the current stall has lasted; 0 when there is none.
+    var stalledMilliseconds: UInt64 { isStalled ? lookedAt - since : 0 }
+
+    /// Call several times a second, with the journal's positions and the monotonic time in milliseconds.
+    mutating func look(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
+        defer { lookedAt = now }
+        guard durable == self.durable, durable != appended else {
+            defer {
+                self.durable = durable
+                since = now
+                isStalled = false
+            }
+            return isStalled ? .over(milliseconds: now - since) : nil
+        }
+        if !isStalled, now > lookedAt + Self.longestGap { since = now }
+        guard !isStalled, now >= since + Self.timeout else { return nil }
+        isStalled = true
+        return .stalled
+    }
+}

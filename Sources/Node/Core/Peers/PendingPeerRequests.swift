@@ -1,0 +1,40 @@
+import KVProtocols
+import KVTransport
+
+/// Requests to other nodes that are awaiting a reply.
+struct PendingPeerRequests {
+    private struct PendingRequest {
+        let node: NodeID
+        let deadline: UInt64
+        let completion: @Sendable (PeerReply?) -> Void
+    }
+
+    private var open: [UInt64: PendingRequest] = [:]
+
+    var count: Int { open.count }
+
+    /// - Parameter completion: called once; with `nil` if there is no reply.
+    mutating func add(
+        _ id: UInt64, to node: NodeID, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
+    ) {
+        open[id] = PendingRequest(node: node, deadline: deadline, completion: completion)
+    }
+
+    /// Returns `false` if the reply belongs to none of these requests.
+    mutating func take(_ reply: PeerReply, to id: UInt64) -> Bool {
+        guard !open.isEmpty, let question = open.removeValue(forKey: id) else { return false }
+        question.completion(reply)
+        return true
+    }
+
+    mutating func expire(now: UInt64) { giveUp { now >= $0.deadline } }
+
+    /// Abandons the requests to a peer whose link broke.
+    mutating func lose(_ node: NodeID) { giveUp { $0.node == node } }
+
+    mutating func end() { giveUp { _ in true } }
+
+    private mutating func giveUp(_ isLost: (PendingRequest) -> Bool) {
+        for id in open.filter({ isLost($0.value) }).keys.sorted() { open.removeValue(forKey: id)?.completion(nil) }
+    }
+}

@@ -1,0 +1,31 @@
+import KVProtocols
+
+/// The keys of one partition whose records in the backend fail verification, from when the scrub or a listing finds
+/// them until the records are replaced. Confined to the core's thread.
+///
+/// Until then their versions are treated as unknown, even if the header is readable. The partition's digest therefore
+/// differs from those of the other replicas, walks report the keys as corrupt, and the leader sends its records.
+struct CorruptKeys {
+    /// Further corrupt keys are left to the next scrub pass.
+    static let limit = 4_096
+
+    private(set) var keys: Set<Key> = []
+    /// The keys that have been removed from `keys`, up to the same limit.
+    private(set) var replaced: Set<Key> = []
+
+    /// Returns `false` if the key is already present, or the limit is reached.
+    mutating func insert(_ key: Key) -> Bool {
+        keys.count < CorruptKeys.limit && keys.insert(key).inserted
+    }
+
+    /// Returns whether the key was present.
+    mutating func remove(_ key: Key) -> Bool {
+        guard !keys.isEmpty, keys.remove(key) != nil else { return false }
+        if replaced.count < CorruptKeys.limit { replaced.insert(key) }
+        return true
+    }
+
+    mutating func removeAll() { self = CorruptKeys() }
+
+    func contains(_ key: Key) -> Bool { !keys.isEmpty && keys.contains(key) }
+}

@@ -1,0 +1,59 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+
+/// Divides the core's time between requests and the scans by which replicas verify themselves. It budgets by the time
+/// that scans take, so a slow backend is scanned slowly.
+struct IntegrityScheduler {
+    /// Ends a slice in which scans fail without taking time.
+    private static let maximumPages = 256
+
+    private let clock: NodeClock
+    private var urgent: [PartitionID] = []
+    private var background: [PartitionID] = []
+    private var urgentAt: UInt64 = 0
+    private var backgroundAt: UInt64 = 0
+    /// Rotates among partitions, so that an unreadable partition does not block the rest.
+    private var turn = 0
+    /// A slice whose page is being prefetched. The wait is charged like a scan, because it occupies the disk.
+    private var suspended: (began: UInt64, fetches: [Fetch])?
+
+    init(clock: NodeClock) { self.clock = clock }
+
+    var isIdle: Bool { urgent.isEmpty && background.isEmpty }
+
+    /// Replaces the list of outstanding work.
+    mutating func plan(_ work: some Sequence<(PartitionID, IntegrityWork)>) {
+        (urgent, background) = ([], [])
+        for (partition, work) in work {
+            if work == .urgent { urgent.append(partition) }
+            if work == .background { background.append(partition) }
+        }
+        if isIdle { suspended = nil }
+    }
+
+    /// Scans for one time slice, if one is due. Scans that a request waits for get up to 80% of the time. Others get
+    /// 2% while clients are served, and a third otherwise.
+    /// - Parameter scan: scans one page, and returns the partition's remaining work and the reads that it waits for.
+    mutating func run(isCalm: Bool, scan: (PartitionID) -> (IntegrityWork, [Fetch])) {
+        var now = clock.monotonicNanoseconds()
+        let isUrgent = !urgent.isEmpty
+        guard suspended?.fetches.allSatisfy(\.isDone) ?? (now >= (isUrgent ? urgentAt : backgroundAt)) else { return }
+        if suspended == nil { turn += 1 }
+        let began = suspended.take()?.began ?? now
+        let slice: UInt64 = isUrgent ? 8_000_000 : isCalm ? 3_000_000 : 300_000
+        var queue = isUrgent ? urgent : background
+        for _ in 0..<Self.maximumPages where !queue.isEmpty {
+            let (work, fetches) = scan(queue[turn % queue.count])
+            if work == .none { queue.remove(at: turn % queue.count) }
+            if !fetches.isEmpty { suspended = (began, fetches) }
+            now = clock.monotonicNanoseconds()
+            guard suspended == nil, now - began < slice else { break }
+        }
+        if isUrgent {
+            (urgent, urgentAt) = (queue, now + (now - began) / 4)
+        } else {
+            (background, backgroundAt) = (queue, now + min((now - began) * (isCalm ? 2 : 49), 5_000_000_000))
+        }
+    }
+}

@@ -1,0 +1,52 @@
+import KVProtocols
+import KVReplication
+
+/// One partition on this node: its state machine and its store.
+final class LocalReplica {
+    let partition: PartitionID
+    private(set) var machine: PartitionMachine
+    private var turn: Turn<PartitionStore>
+
+    init(machine: PartitionMachine, store: PartitionStore) {
+        partition = store.partition
+        self.machine = machine
+        turn = Turn(store)
+    }
+
+    var store: PartitionStore { turn.store }
+    var awaitsTurnEnd: Bool { machine.awaitsTurnEnd }
+
+    /// Inlining this into a comparison crashes Swift 6.3's optimizer.
+    @inline(never) var leadingBallot: Ballot? { machine.leadingBallot }
+
+    /// - Parameter output: shared by all machines, so that its arrays keep their capacity.
+    func step(_ input: Input, now: UInt64, into output: inout Output) {
+        output.removeAll()
+        turn.now = now
+        swap(&turn.output, &output)
+        machine.step(input, in: &turn)
+        swap(&turn.output, &output)
+    }
+
+    func changes(after version: Version?, prefix: [UInt8], limit: Int, now: UInt64) -> Changes {
+        machine.changes(after: version, prefix: prefix, limit: limit, now: now, store: turn.store)
+    }
+
+    func backUp(_ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64) -> (
+        reply: BackupReply, corrupt: Key?
+    ) {
+        machine.backUp(request, newScanBytes: newScanBytes, now: now, wall: wall, store: turn.store)
+    }
+
+    func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
+    func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
+    func sendMarkers(_ isEnabled: Bool) { machine.sendsMarkers = isEnabled }
+    func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
+    func delayClosing(_ isDelayed: Bool) { machine.delayClosing(isDelayed) }
+    func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
+
+    /// Returns whether the finding is new.
+    func markCorrupt(_ key: Key) -> Bool { turn.store.corrupt.insert(key) }
+    func takeStoreFailure() -> StorageError? { turn.store.failure.take() }
+    func clearQuarantine() { turn.store.save(quarantine: nil) }
+}

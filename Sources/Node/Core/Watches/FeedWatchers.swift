@@ -1,0 +1,67 @@
+import KVProtocols
+import KVReplication
+
+/// The watchers of one feed, indexed so that a change costs nothing for those that it does not match.
+final class FeedWatchers {
+    private final class Group {
+        var watchers: [Watcher] = []
+        var matched: [ChosenChange] = []
+    }
+
+    let feed: WatchFeed
+    private var groups: [WatchScope: Group] = [:]
+    /// Each watcher's index in its group.
+    private var places: [Int: Int] = [:]
+    /// The number of watched prefixes of each length.
+    private var lengths: [Int: Int] = [:]
+
+    init(_ feed: WatchFeed) { self.feed = feed }
+
+    var isEmpty: Bool { places.isEmpty }
+    var all: [Watcher] { groups.values.flatMap(\.watchers).sorted { $0.id < $1.id } }
+
+    func add(_ watcher: Watcher) {
+        let group: Group = groups[watcher.scope] ?? Group()
+        if groups.updateValue(group, forKey: watcher.scope) == nil { count(watcher.scope, 1) }
+        places[watcher.id] = group.watchers.count
+        group.watchers.append(watcher)
+    }
+
+    func remove(_ watcher: Watcher) {
+        guard let group = groups[watcher.scope], let place = places.removeValue(forKey: watcher.id) else { return }
+        let last: Watcher = group.watchers.removeLast()
+        if last !== watcher {
+            group.watchers[place] = last
+            places[last.id] = place
+        }
+        guard group.watchers.isEmpty else { return }
+        groups[watcher.scope] = nil
+        count(watcher.scope, -1)
+    }
+
+    private func count(_ scope: WatchScope, _ step: Int) {
+        guard !scope.isKey else { return }
+        let count: Int = lengths[scope.prefix.count, default: 0] + step
+        lengths[scope.prefix.count] = count == 0 ? nil : count
+    }
+
+    /// Calls `body` once for each scope that has changes.
+    func distribute(_ changes: [ChosenChange], _ body: ([ChosenChange], [Watcher]) -> Void) {
+        var found: [Group] = []
+        func match(_ change: ChosenChange, _ prefix: [UInt8], isKey: Bool) {
+            guard let group = groups[WatchScope(prefix: prefix, isKey: isKey, values: feed.scope.values)] else {
+                return
+            }
+            if group.matched.isEmpty { found.append(group) }
+            group.matched.append(change)
+        }
+        let lengths: [Int] = lengths.keys.sorted()
+        for change in changes {
+            match(change, change.key.bytes, isKey: true)
+            for length in lengths where length <= change.key.bytes.count {
+                match(change, Array(change.key.bytes.prefix(length)), isKey: false)
+            }
+        }
+        for group in found { body(exchange(&group.matched, with: []), group.watchers) }
+    }
+}

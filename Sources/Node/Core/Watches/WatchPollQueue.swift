@@ -1,0 +1,65 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+/// The polls that are waiting on a leader for changes. Each gets one response, and its sender then polls again from the
+/// new position, so a slow watcher uses no memory here.
+struct WatchPollQueue {
+    /// Enough for all feeds of 50 nodes.
+    static let maximum: Int = 16_384
+    /// How often deadlines are checked, and partitions that could not report are examined again.
+    private static let sweepMilliseconds: UInt64 = 20
+
+    /// Returns the changes of a partition after a version, up to a limit; `nil` when this node has no replica of it.
+    typealias ChangeLookup = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
+
+    /// Includes polls that have received their response since the last sweep.
+    private var waiting: [PendingWatchPoll] = []
+    /// The polls that are new, or are gathering changes.
+    private var active: [PendingWatchPoll] = []
+    /// The partitions with changes since the last turn.
+    private var news: Set<PartitionID> = []
+    private var sweptAt: UInt64 = 0
+
+    /// Whether a response is due within a few milliseconds.
+    var isGathering: Bool { !active.isEmpty }
+
+    /// Also call this when the partition's leader may have changed.
+    mutating func note(changesIn partition: PartitionID) {
+        if !waiting.isEmpty { news.insert(partition) }
+    }
+
+    mutating func add(_ watch: PendingWatchPoll) {
+        guard waiting.count < Self.maximum else { return watch.fail() }
+        waiting.append(watch)
+        active.append(watch)
+    }
+
+    /// Call at the end of each turn. Costs nothing without watchers, and little while nothing changes.
+    mutating func tell(now: UInt64, _ look: ChangeLookup) {
+        guard !waiting.isEmpty else { return }
+        let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds
+        var changed: [PartitionChanges] = news.sorted().map { PartitionChanges(partition: $0) }
+        news.removeAll(keepingCapacity: true)
+        active = (isSweep || !changed.isEmpty ? waiting : active).filter { watch in
+            watch.update(changed: &changed, retries: isSweep, now: now, look)
+            return watch.isGathering
+        }
+        guard isSweep else { return }
+        sweptAt = now
+        waiting.removeAll(where: \.isFinished)
+    }
+
+    /// Ends all polls, because the node is stopping.
+    mutating func end() {
+        for watch in waiting { watch.fail() }
+        self = WatchPollQueue()
+    }
+}
+
+/// A partition's new changes. They are read once, because its polls nearly always wait at the same position.
+struct PartitionChanges {
+    let partition: PartitionID
+    /// The changes of all keys.
+    var known: (after: Version?, changes: Changes?)?
+}

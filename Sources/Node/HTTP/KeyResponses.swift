@@ -1,0 +1,162 @@
+internal import HTTPTypes
+internal import KVHTTP
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+internal import NIOCore
+
+/// Builds the response documents for requests for a key.
+extension KeyRequest {
+    /// Converts the outcome of an operation to the client's response.
+    /// - Throws: the `Problem` for a failure; it names the leader, if one decided the outcome.
+    /// - Parameters:
+    ///   - path: the path of a write, as seen by the leader.
+    ///   - node: the node that received the request.
+    func document(
+        of result: OperationResult, to operation: Operation, path: WritePath? = nil, by node: String = ""
+    ) throws(Problem) -> Document {
+        do throws(Problem) {
+            if case .conditionFailed(let current?) = result.outcome {
+                throw try explained(StatusMapping.conditionFailed(current), current)
+            }
+            switch try StatusMapping.success(of: result, to: operation) {
+            case .value(let record): return try document(of: record, leader: result.leader)
+            case .nothingToDelete: return deleted(result.leader)
+            case .written(let status, let version, let acks, let required, let value):
+                if case .delete = operation { return deleted(result.leader) }
+                var document = Document(status, version: version, leader: result.leader, contentType: .json)
+                document.body = written(version, acks: acks, required: required, value: value) { json in
+                    if isTraced { json.path(path, asked: node, leader: result.leader) }
+                }
+                return document
+            }
+        } catch {
+            throw error.naming(result.leader)
+        }
+    }
+
+    /// The response to a get that found this record.
+    /// - Throws: 412 if `If-Match` names another version.
+    func document(of record: Record, leader: String?) throws(Problem) -> Document {
+        if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
+            throw try explained(StatusMapping.conditionFailed(record.version), record.version)
+        }
+        let raw = "application/octet-stream"
+        let isRaw = accept.map { $0 != "*/*" && ($0 == raw || AcceptList($0).names(raw)) } ?? false
+        var document = Document(.ok, version: record.version, leader: leader)
+        document.isJSONForm = !isRaw && formsHaveTags
+        document.variesByAccept = true
+        let form: EntityTags.Form? = formsHaveTags ? (isRaw ? .raw : .json) : nil
+        if let tags = ifNoneMatch, try EntityTags(tags, only: form).matchesWeakly(record.version) {
+            document.status = .notModified
+            return document
+        }
+        let value = record.value ?? []
+        if isRaw {
+            document.contentType = .octetStream
+            document.fields = [.attachment]
+            if record.expiresAt != 0 {
+                document.fields.append(HTTPField(name: .kvExpiresAt, value: String(record.expiresAt)))
+            }
+            document.body = value
+            return document
+        }
+        var json = JSONWriter(capacity: value.count + key.bytes.count + 128)
+        json.beginObject()
+        json.name("key")
+        json.string(utf8: key.bytes)
+        json.record(record, withValue: true)
+        json.endObject()
+        document.contentType = .json
+        document.body = json.finishBytes()
+        return document
+    }
+
+    /// Explains a weak tag in `If-Match`, which never matches (RFC 9110, 13.1.1). Such a tag comes from a response that
+    /// a proxy has changed. Without the explanation, the message would name exactly the version that the client sent.
+    private func explained(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
+        guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
+        var problem = problem
+        problem.detail +=
+            "; If-Match specifies it as a weak tag (W/), which never matches. Proxies weaken tags when they compress responses. "
+            + "Disable compression for /kv, or send the tag without W/"
+        return problem
+    }
+
+    private func written(
+        _ version: Version, acks: Int, required: Int, value: Int64?, more: (inout JSONWriter) -> Void
+    ) -> [UInt8] {
+        var json = JSONWriter(capacity: key.bytes.count + 128)
+        json.beginObject()
+        json.name("key")
+        json.string(utf8: key.bytes)
+        json.written(version, acks: acks, required: required, value: value)
+        more(&json)
+        json.endObject()
+        return json.finishBytes()
+    }
+
+    /// The response to a delete: 204 even if the key had no value, because the requested state holds.
+    private func deleted(_ leader: String?) -> Document { Document(.noContent, leader: leader) }
+}
+
+extension JSONWriter {
+    /// Writes the fields that describe a record. `expires_at` is in milliseconds since 1970.
+    mutating func record(_ record: Record, withValue: Bool) {
+        if withValue, let value = record.value { self.value(value) }
+        name("version")
+        string(record.version)
+        if record.expiresAt != 0 {
+            name("expires_at")
+            integer(record.expiresAt)
+        }
+    }
+
+    /// Writes the path of a write. Its times are included only if the node that received the request leads the key.
+    mutating func path(_ path: WritePath?, asked: String, leader: String?) {
+        name("path")
+        beginObject()
+        name("asked")
+        string(asked)
+        name("leader")
+        string(leader ?? "")
+        if let path {
+            name("chosen_ms")
+            raw(Array(String(path.chosen).utf8))
+            name("members")
+            beginArray()
+            for member in path.members {
+                beginObject()
+                name("node")
+                string(member.node)
+                name("on_disk_ms")
+                if let time = member.onDisk { raw(Array(String(time).utf8)) } else { null() }
+                endObject()
+            }
+            endArray()
+        }
+        endObject()
+    }
+
+    mutating func written(_ version: Version, acks: Int, required: Int, value: Int64?) {
+        if let value {
+            name("value")
+            string(String(value))
+        }
+        name("version")
+        string(version)
+        name("acks")
+        integer(acks)
+        name("required")
+        integer(required)
+    }
+}
+
+extension Problem {
+    /// This problem, with the name of the leader that decided the request.
+    fileprivate func naming(_ leader: String?) -> Problem {
+        var problem = self
+        problem.leader = leader
+        return problem
+    }
+}

@@ -1,0 +1,69 @@
+internal import KVHTTP
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+internal import KVSystem
+internal import NIOCore
+internal import Synchronization
+
+/// Writes the events of one stream: the changes and, periodically, the position.
+final class WatchEventEncoder: Sendable {
+    private let values: Bool
+    private let reportsProgress: Bool
+    /// Locked because both the stream's task and its shortcut use it, one at a time.
+    private let positions: Mutex<WatchPositions>
+
+    init(values: Bool, reportsProgress: Bool, positions: WatchPositions) {
+        self.values = values
+        self.reportsProgress = reportsProgress
+        self.positions = Mutex(positions)
+    }
+
+    /// The events to write; `nil` when there are none yet.
+    func text(of news: WatchReport) -> ByteBuffer? {
+        var text = ByteBuffer()
+        for (index, change) in news.changes.enumerated() {
+            text.writeEvent(
+                WatchEventEncoder.name(of: change.record),
+                data: data(of: change, isLast: news.endsTransaction(at: index)))
+        }
+        if let mark = positions.locked({ $0.mark(after: news) }) { write(mark, to: &text) }
+        return text.readableBytes > 0 ? text : nil
+    }
+
+    /// The final position, so that the client resumes without repeated events.
+    func ending() -> ByteBuffer? {
+        guard let mark = positions.locked({ $0.lastMark() }) else { return nil }
+        var text = ByteBuffer()
+        write(mark, to: &text)
+        return text
+    }
+
+    private func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
+        let data: String = reportsProgress && mark.isBehind ? #"{"behind":true}"# : "{}"
+        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array(data.utf8))
+    }
+
+    private static func name(of record: Record) -> String {
+        guard record.isTombstone else { return "put" }
+        return record.expiresAt == 0 ? "delete" : "expire"
+    }
+
+    private func data(of change: ChosenChange, isLast: Bool) -> [UInt8] {
+        var json = JSONWriter(capacity: change.key.bytes.count + (change.record.value?.count ?? 0) + 96)
+        json.beginObject()
+        json.name("key")
+        json.string(utf8: change.key.bytes)
+        json.record(change.record, withValue: values)
+        if let transaction = change.transaction {
+            json.name("transaction")
+            json.string(transaction.description)
+            json.name("last")
+            json.boolean(isLast)
+        }
+        json.endObject()
+        var line: [UInt8] = json.finishBytes()
+        line.removeLast()  // the newline
+        return line
+    }
+}

@@ -1,0 +1,124 @@
+import KVProtocols
+
+/// All changes to the store are made here, so that they are recorded among the recent changes.
+extension ReplicaState {
+    mutating func put(
+        _ key: Key, _ record: Record, replacing held: Found<Version>, origin: RecentRecords.Origin = .written,
+        store: inout some ReplicaStore
+    ) {
+        if !backups.isEmpty { backups.preserve(key, held, before: record.version, store: store) }
+        recent.record(key, from: held.known, to: record.version)
+        recent.keep(key, record, origin)
+        claims.wrote(key, record.version)
+        let bucket = PartitionDigest.bucket(of: key)
+        let before = store.sum(ofBucket: bucket)
+        // No member writes an older version over a newer one, so the newer version is a result of corruption and never
+        // counted.
+        if case .found(let old) = held, old > record.version {
+            store.put(key, record, replacing: .corrupt)
+        } else {
+            store.put(key, record, replacing: held)
+        }
+        integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
+    }
+
+    /// Completes the range sums for the puts that found the backend unavailable.
+    mutating func settleReplacements(store: inout some ReplicaStore) {
+        while let (key, replaced) = store.settleReplacement() {
+            let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
+            integrity.record(key, delta: 0 &- removed, added: replaced == nil ? 1 : 0)
+            guard store.hasTimeInTurn else { return }
+        }
+    }
+
+    /// Stores a record unless the same or a newer one is present. Returns whether the store now has this record or a
+    /// newer one. Only then may this node's vote count.
+    ///
+    /// Stores return versions without verifying them. A stored version that is not older therefore counts only after
+    /// its record has been read, because it may be a result of corruption.
+    @discardableResult
+    mutating func storeIfNewer(_ key: Key, _ record: Record, store: inout some ReplicaStore) -> Bool {
+        let held = store.version(of: key)
+        switch held {
+        case .absent:
+            put(key, record, replacing: held, store: &store)
+            return true
+        case .found(let have) where record.version > have:
+            put(key, record, replacing: held, store: &store)
+            return true
+        case .found, .corrupt, .unreadable:
+            break
+        }
+        let kept: Found<Record> = if case .corrupt = held { .corrupt } else { store.record(of: key) }
+        switch kept {
+        case .found(let kept):
+            if record.version > kept.version { put(key, record, replacing: held, store: &store) }
+            return true
+        case .absent:
+            // The record had a version a moment ago, or could not be read.
+            put(key, record, replacing: .corrupt, store: &store)
+            return true
+        case .unreadable:
+            return false
+        case .corrupt:
+            // A delayed record must not replace a newer one from the same leader, which may have been chosen with this
+            // node's vote. A later leader knows every chosen record without this node's response.
+            if let newest = recent.newest(of: key), newest > record.version, newest.ballot >= state.promised {
+                return false
+            }
+            put(key, record, replacing: .corrupt, store: &store)
+            return true
+        }
+    }
+
+    /// Stores these writes from the transaction record, like `storeIfNewer`. Returns whether this node's vote counts
+    /// for all of them.
+    mutating func apply(_ sequences: Range<UInt64>, of ballot: Ballot, store: inout some ReplicaStore) -> Bool {
+        guard let writes = store.register.value?.writes(sequences, of: ballot) else { return false }
+        var holdsAll: Bool = true
+        for write in writes where !storeIfNewer(write.key, write.record, store: &store) { holdsAll = false }
+        return holdsAll
+    }
+
+    mutating func save(_ register: Register, store: inout some ReplicaStore) {
+        recent.forget(upTo: register.version)
+        store.save(register)
+    }
+
+    mutating func purge(_ key: Key, replacing version: Version, store: inout some ReplicaStore) {
+        recent.record(key, from: version, to: nil)
+        store.purge(key, replacing: version)
+        claims.wrote(key, nil)
+        integrity.record(key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), added: -1)
+    }
+
+    mutating func wipe(store: inout some ReplicaStore) {
+        recent.wipe()
+        store.wipe()
+        endQuarantine(store: &store)
+    }
+
+    /// Trusts the store again, after its digest was reset or recomputed.
+    mutating func endQuarantine(store: inout some ReplicaStore) {
+        if integrity.isQuarantined { store.save(quarantine: nil) }
+        integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
+    }
+
+    /// Promises a higher ballot; the caller saves the state. From now on only the leader of this ballot changes
+    /// anything.
+    mutating func promise(_ ballot: Ballot, store: some ReplicaStore) {
+        recent.begin(ballot)
+        state.promised = ballot
+        markPromise(store: store)
+    }
+
+    mutating func markPromise(store: some ReplicaStore) {
+        recent.makeMark(state.promised, digest: store.digest)
+    }
+
+    /// This node's digest at the time when it first promised this ballot; after a restart, the current digest.
+    mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
+        if recent.mark?.ballot != state.promised { markPromise(store: store) }
+        return recent.mark?.digest ?? store.digest
+    }
+}

@@ -1,0 +1,188 @@
+import KVProtocols
+
+/// A node's state for one partition, regardless of its role: durable state, quorums and recent changes. The member's
+/// and the leader's rules share it.
+struct ReplicaState: Sendable {
+    let me: NodeID
+    let settings: MachineSettings
+    /// The quorum sizes for memberships without sizes of their own.
+    var policy: ReplicationPolicy
+    /// A copy of the state in the store, because every message is checked against it.
+    var state: PartitionState
+    var electorate: Electorate
+    var recent: RecentChanges
+    var logTransfer: LogTransfer
+    var integrity: Integrity
+    /// Empty unless this node leads. It is kept here because every write to the store has to update it.
+    var claims = VersionClaims()
+    /// Empty unless this node leads, and kept here for the same reason.
+    var backups = BackupScans()
+    var verifiesReads = false
+    var sendsMarkers: Bool = false
+    /// The number of claims whose versions differed from this replica's although the digests agreed.
+    var mismatches: UInt64 = 0
+    /// The peers whose connection closed, in ascending order.
+    private(set) var lost: [NodeID] = []
+    var mayBeginRepair = true
+    /// Whether no client requests would have to wait behind a repair's copies.
+    var isCalm = false
+    /// Whether the disk is full, so that records may wait long to be stored.
+    var diskIsFull = false
+    var fullNodes: [NodeID] = []
+    /// The nodes that are shutting down.
+    var leavers: [NodeID] = []
+    /// Until this time, this node keeps a leadership that it would otherwise transfer.
+    var keepsLeadUntil: UInt64 = 0
+    private var lastWalkRound: UInt64 = 0
+    private var lastQueryRound: UInt64 = 0
+
+    init(node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, store: some ReplicaStore) {
+        me = node
+        self.policy = policy
+        self.settings = settings
+        state = store.state
+        electorate = Electorate(store.state.membership, policy: policy)
+        integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
+        logTransfer = LogTransfer(promised: store.state.promised)
+        recent = RecentChanges(
+            capacity: settings.recentChanges,
+            last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),
+            // An empty member may have joined after many changes. One with records may have missed changes since its
+            // last promise.
+            newest: store.digest == PartitionDigest()
+                ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
+    }
+
+    var isMember: Bool { state.membership.contains(me) }
+    var mine: Electorate.Set { electorate.bit(of: me) }
+    /// Whether this node should lead only when no other member does.
+    var avoidsLeading: Bool { diskIsFull || leavers.contains(me) || integrity.isQuarantined }
+
+    /// Whether other members should run for election first. For a full disk, that gains nothing if theirs are full too.
+    var defersElection: Bool {
+        leavers.contains(me) || integrity.isQuarantined || diskIsFull && withSpace & ~electorate.bit(of: me) != 0
+    }
+    var isAlone: Bool { electorate.nodes.count == 1 }
+
+    /// The members that can be reached, this node included.
+    var reachable: Electorate.Set {
+        var set = electorate.everyone
+        for node in lost { set &= ~electorate.bit(of: node) }
+        return set
+    }
+
+    /// Marks a peer as disconnected. Returns whether it was connected until now.
+    mutating func lose(_ node: NodeID) -> Bool {
+        guard node != me, !lost.contains(node) else { return false }
+        lost.append(node)
+        lost.sort()
+        return true
+    }
+
+    mutating func regain(_ node: NodeID) { lost.removeAll { $0 == node } }
+
+    /// The rejection to return if too few members are reachable; `nil` if there are enough.
+    func quorumRefusal(isWrite: Bool) -> Refusal? {
+        let reachable = lost.isEmpty ? electorate.everyone : reachable
+        if isWrite, !electorate.isWriteQuorum(reachable) {
+            return .noQuorum(reachable: electorate.count(reachable), required: electorate.writeQuorum)
+        }
+        guard electorate.isReadQuorum(reachable) else {
+            return .noQuorum(reachable: electorate.count(reachable), required: electorate.readQuorum)
+        }
+        return nil
+    }
+
+    /// Whether a write must be rejected for lack of space. The disks may have filled up since it was admitted.
+    func lacksSpace(for key: Key, value: [UInt8]?) -> Bool {
+        guard !fullNodes.isEmpty, let value, !ReclaimNote.matches(key, value) else { return false }
+        return fullNodes.contains(me) || !hasQuorumWithSpace
+    }
+
+    /// Whether a new leader must postpone storing an earlier leader's writes, which would block the journal of all
+    /// partitions, and with it the deletes that could free space.
+    func mustPostpone(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
+        fullNodes.contains(me) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
+    }
+
+    var hasQuorumWithSpace: Bool { electorate.isWriteQuorum(withSpace) }
+
+    private var withSpace: Electorate.Set { fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) } }
+
+    /// The next round number for a request for recent versions, a page of a walk, or a page of copies.
+    mutating func newWalkRound() -> UInt64 {
+        lastWalkRound += 1
+        return lastWalkRound
+    }
+
+    /// The next round number for a query of a single key.
+    mutating func newQueryRound() -> UInt64 {
+        lastQueryRound += 1
+        return lastQueryRound
+    }
+
+    // MARK: - Attesting records
+
+    mutating func attest(_ key: Key, is version: Version?, store: some ReplicaStore) -> Integrity.Attestation<Void> {
+        integrity.attest(key, is: version, isAlone: isAlone, store: store)
+    }
+
+    /// The key's record; `.unreadable` unless it is attested to be the one that this replica stored last.
+    mutating func attestedRecord(of key: Key, store: some ReplicaStore) -> Found<Record> {
+        let found = store.record(of: key)
+        guard found.isDefinite else { return found }
+        guard case .intact = attest(key, is: found.value?.version, store: store) else { return .unreadable }
+        return found
+    }
+
+    /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a hidden
+    /// record, that record is still in the sums, and would be attested if it reappeared after the purge.
+    mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
+        guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
+        guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }
+        return true
+    }
+
+    /// Whether this replica confirms a leader's claim. If one of the two backends must be wrong, it checks its own.
+    mutating func confirms(_ claim: VersionClaim, store: some ReplicaStore) -> Bool {
+        guard !integrity.isQuarantined else { return false }
+        let own = VersionClaim(claim.keys, store: store)
+        guard own.buckets == claim.buckets else { return false }
+        guard own.versions != claim.versions else { return true }
+        mismatches += 1
+        for key in claim.keys.prefix(256) { _ = attestedRecord(of: key, store: store) }
+        return false
+    }
+
+    // MARK: - Messages
+
+    /// The header of this node's messages, both as a follower and as the leader. A leader's ballot is always its own
+    /// promise.
+    var header: Header {
+        Header(epoch: state.membership.epoch, ballot: state.promised, purgeEpoch: state.purgeEpoch)
+    }
+
+    func send(_ message: Message, to node: NodeID, in turn: inout Turn<some ReplicaStore>) {
+        turn.send(message, to: node, header)
+    }
+
+    /// Sends a message to the reachable members of `set`, except this node.
+    func sendToOthers(
+        _ message: Message, among set: Electorate.Set = .max, header: Header? = nil,
+        in turn: inout Turn<some ReplicaStore>
+    ) {
+        let header = header ?? self.header
+        for (index, node) in electorate.nodes.enumerated()
+        where set & Electorate.bit(at: index) != 0 && node != me && !lost.contains(node) {
+            turn.send(message, to: node, header)
+        }
+    }
+
+    func reject(
+        _ reason: Rejection.Reason, to node: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>
+    ) {
+        let rejection = Rejection(
+            reason: reason, promised: state.promised, epoch: state.membership.epoch, purgeEpoch: state.purgeEpoch)
+        turn.send(.rejected(rejection), to: node, header)
+    }
+}

@@ -1,0 +1,90 @@
+import KVProtocols
+
+/// A startup check that the backend still returns every record that it was given.
+///
+/// Backends with their own page format rarely checksum their pages. A flipped bit in a page can hide a record, or
+/// expose an older one in its place, and no record checksum detects that. The digests do, because they are written in
+/// the same batches as the records.
+struct BackendCheck {
+    /// Above this many records, only the scrub compares them, at its own pace. Reading them all would delay startup by
+    /// seconds.
+    static let maximumRecords: UInt64 = 1 << 20
+
+    private let backend: any StorageBackend
+    private let seed: UInt64
+    /// The number of records; `nil` if the backend only estimates it.
+    private let count: UInt64?
+
+    /// - Parameter seed: the hash key with which the stored digests were computed.
+    /// - Returns: `nil` for a backend without atomic batches, which stores each record separately and may legitimately
+    ///   differ from the digest after a crash. Also `nil` for one that lists or counts its records slowly, or has too
+    ///   many.
+    init?(_ backend: any StorageBackend, seed: UInt64) throws(StorageError) {
+        let capabilities = backend.capabilities
+        guard capabilities.atomicBatches, capabilities.durable, capabilities.orderedScan else { return nil }
+        let statistics = try backend.statistics()
+        guard statistics.keys <= BackendCheck.maximumRecords else { return nil }
+        count = statistics.isKeyCountExact ? statistics.keys : nil
+        self.backend = backend
+        self.seed = seed
+    }
+
+    /// The partitions whose records do not match their digests. O(keys).
+    /// - Parameter digests: one for each partition; `nil` where there is none to compare with.
+    /// - Throws: `.damaged` if the backend has records that it does not list, or lists some out of order. It then
+    ///   cannot find all its records, and may misplace new ones too.
+    func changed(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
+        var changed: Set<Int> = []
+        var listed: UInt64 = 0
+        var isComplete = true
+        // An estimate can be far too low. The scrub compares the partitions that remain.
+        for (partition, digest) in digests.enumerated() where count != nil || listed <= BackendCheck.maximumRecords {
+            var isReadable = true
+            let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
+            // Reads that need the unreadable part fail too, and this may be the last copy of the rest.
+            guard isReadable else {
+                isComplete = false
+                continue
+            }
+            if let found, digest == nil || digest == found { continue }
+            changed.insert(partition)
+        }
+        if let count, isComplete, listed != count { throw BackendCheck.corrupt }
+        return changed
+    }
+
+    /// - Returns: the digest of the partition's records; `nil` if any of them lacks a version.
+    private func list(
+        _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
+    ) throws(StorageError) -> PartitionDigest? {
+        var digest: PartitionDigest? = PartitionDigest()
+        var request = ScanRequest(partition: partition, limit: BackendLoad.scanRecords, values: false)
+        while true {
+            let page: ScanPage
+            do throws(StorageError) {
+                page = try backend.scan(request)
+            } catch  where error.code == .damaged {
+                isReadable = false
+                return nil
+            }
+            listed += UInt64(page.entries.count)
+            for entry in page.entries {
+                if let last = request.after, entry.key <= last { throw BackendCheck.corrupt }
+                request.after = entry.key
+                guard let version = entry.record?.version else {
+                    digest = nil
+                    continue
+                }
+                digest?.update(entry.key, from: nil, to: version, seed: seed)
+            }
+            if page.isLast { return digest }
+        }
+    }
+
+    private static let corrupt = StorageError(
+        .damaged,
+        """
+        the backend cannot find some of its own records because its files were modified; restore the data \
+        directory, or \(StorageError.rebuildAdvice)
+        """)
+}

@@ -1,0 +1,68 @@
+import KVProtocols
+
+/// Stores transaction records in the backend's metadata. A metadata value has at most 1 MiB, so a transaction record is
+/// split into parts, and the first part begins with the total length (u32).
+///
+/// A crash may leave parts of two transaction records. That is harmless, because the journal has the newer one until
+/// the flush is complete.
+enum BackendRegister {
+    private static let partBytes = 512 << 10
+    /// An upper bound that is never exceeded: a transaction record holds at most `transactionBytes`, one more
+    /// transaction, and their keys.
+    private static let maximumParts = 256
+
+    static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
+
+    /// The number of parts of a transaction record with this encoded length.
+    static func parts(of length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
+
+    /// The operations that store a transaction record in place of one with `former` parts.
+    static func operations(_ partition: PartitionID, _ register: Register, former: Int) -> [StorageOperation] {
+        let bytes = RegisterCodec.encode(register)
+        let count = parts(of: bytes.count)
+        return (0..<max(count, former)).map { part in
+            guard part < count else { return .metadata(.partition(partition), name(part), nil) }
+            var writer = ByteWriter()
+            if part == 0 { writer.integer(UInt32(bytes.count)) }
+            writer.bytes(Array(bytes[part * partBytes..<min(bytes.count, (part + 1) * partBytes)]))
+            return .metadata(.partition(partition), name(part), writer.bytes)
+        }
+    }
+
+    /// The names and values of all parts; empty if there is no transaction record.
+    /// - Throws: `.damaged`, and the errors of `metadata`.
+    static func read(
+        _ backend: any StorageBackend, _ partition: PartitionID
+    ) throws(StorageError) -> [(name: String, bytes: [UInt8])] {
+        guard let head = try backend.metadata(.partition(partition), name(0)) else { return [] }
+        let length = head.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return reader.integer(UInt32.self).map { Int($0) }
+        }
+        guard let length, length <= maximumParts * partBytes else { throw corruption(partition) }
+        var parts = [(name: name(0), bytes: head)]
+        for part in 1..<max(1, Self.parts(of: length)) {
+            guard let bytes = try backend.metadata(.partition(partition), name(part)) else {
+                throw corruption(partition)
+            }
+            parts.append((name(part), bytes))
+        }
+        guard parts.reduce(-4, { $0 + $1.bytes.count }) == length else { throw corruption(partition) }
+        return parts
+    }
+
+    /// - Throws: the same errors as `read`.
+    static func register(
+        _ backend: any StorageBackend, _ partition: PartitionID
+    ) throws(StorageError) -> (register: Register, parts: Int)? {
+        let parts = try read(backend, partition)
+        guard !parts.isEmpty else { return nil }
+        let whole = Array(parts.map(\.bytes).joined().dropFirst(4))
+        guard let register = whole.withUnsafeBytes({ RegisterCodec.decode($0) }) else { throw corruption(partition) }
+        return (register, parts.count)
+    }
+
+    static func corruption(_ partition: PartitionID) -> StorageError {
+        StorageError(.damaged, "the transaction record of partition \(partition) is unreadable")
+    }
+}

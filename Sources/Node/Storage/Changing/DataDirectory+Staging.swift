@@ -1,0 +1,148 @@
+import KVProtocols
+
+/// The two locations of a backend's files while a running node rewrites them: the data directory itself, and
+/// `.kv/staging`. The marker records which one holds the data, so replacing it is the only step that must be atomic.
+/// Any files in the other location are leftovers. A store that the backend's options name cannot be copied back, so its
+/// files stay in `.kv/staging`.
+extension DataDirectory {
+    static let stagingName = "staging"
+    private static let finalName = ".kv-final"
+
+    /// A store that no longer holds the data, or never did.
+    package struct Leftover {
+        /// The files to delete if the store cannot be opened.
+        var files: BackendFiles
+        var open: () throws(StorageError) -> any StorageBackend
+
+        package init(files: BackendFiles, open: @escaping () throws(StorageError) -> any StorageBackend) {
+            self.files = files
+            self.open = open
+        }
+    }
+
+    var stagingPath: String { "\(path)/.kv/\(Self.stagingName)" }
+    /// Holds the copy for the data directory until it has all records.
+    var returningPath: String { "\(path)/.kv/returning" }
+
+    /// Whether the data is in the staging directory, and has yet to be copied back.
+    package var awaitsSecondCopy: Bool {
+        // If the directory cannot be listed, the attempt to copy reports that.
+        currentMark.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
+    }
+
+    /// Records that the data stays in the staging directory. Durable on return.
+    func skipSecondCopy() throws(StorageError) { try Self.writeText("", stagingPath, Self.finalName, disk) }
+
+    /// The directory in which to open the backend.
+    package var backendPath: String { currentMark.isStaged ? stagingPath : path }
+
+    /// `backendPath` of a data directory that is not open, and may not exist.
+    package static func backendPath(of path: String) throws(StorageError) -> String {
+        let (path, disk) = (place(of: path), SystemDisk())
+        guard try occupant(of: path, disk) != nil, try marker("\(path)/.kv/\(markerName)", disk).isStaged else {
+            return path
+        }
+        return "\(path)/.kv/\(stagingName)"
+    }
+
+    /// Removes the files of an interrupted or replaced copy. No backend may be open in that location.
+    ///
+    /// The data directory can also contain a user's files, so a store there is deleted by its own backend, or else by
+    /// the names of its files.
+    /// - Parameter find: describes the store in a directory; `nil` if there is none.
+    /// - Throws: `.foreign` if the store remains. The data itself is never affected.
+    package func removeLeftovers(find: (String) throws(StorageError) -> Leftover?) throws(StorageError) {
+        try removeTree(returningPath)
+        guard currentMark.isStaged else { return try removeTree(stagingPath) }
+        func isHidden(_ name: String) -> Bool { name.hasPrefix(".backend") }
+        if try disk.names(in: path).contains(where: { Self.isContent($0) && !isHidden($0) }),
+            let leftover = try find(path)
+        {
+            try remove(leftover)
+            try disk.syncDirectory(path)
+        }
+        // The backend's marker is removed last, because it stops another backend from adopting the files.
+        for name in try disk.names(in: path).filter(isHidden) { try removeTree("\(path)/\(name)") }
+        try disk.syncDirectory(path)
+    }
+
+    private func remove(_ leftover: Leftover) throws(StorageError) {
+        do throws(StorageError) {
+            let store: any StorageBackend = try leftover.open()
+            do throws(StorageError) {
+                // Its options may name another node's store by now.
+                try StoreOwnership(of: store, partitions: 0).check(for: identity, adoptsData: true)
+            } catch {
+                try store.close()
+                throw error
+            }
+            try store.destroy()
+        } catch {
+            guard case .named(let names) = leftover.files else {
+                throw StorageError(
+                    .foreign,
+                    """
+                    cannot delete the previous backend's files; delete them and .backend-type yourself, but keep .kv, \
+                    which holds the data
+                    """, cause: error.description, path: path)
+            }
+            for name in names { try removeTree("\(path)/\(name)") }
+        }
+    }
+
+    /// Creates the directory in which the next copy is written. Call `removeLeftovers` first.
+    func makeCopyPath() throws(StorageError) -> String {
+        let copy = currentMark.isStaged ? returningPath : stagingPath
+        try Self.makeDurable(copy, disk)
+        return copy
+    }
+
+    /// Checks that the copy in `copyPath` can be placed in the data directory alongside a user's entries.
+    /// - Parameter current: the files of the backend that is in use.
+    func requireSpace(
+        forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
+    ) throws(StorageError) {
+        try ForeignEntries(in: path, besides: currentMark.isStaged ? .named([]) : current, disk)
+            .requireSpace(for: files, created: disk.names(in: copyPath))
+    }
+
+    /// Moves a complete and closed copy to the unused location, so that other tools never find a partial database
+    /// there.
+    /// - Returns: that location.
+    func moveCopyToSparePlace(_ files: BackendFiles) throws(StorageError) -> String {
+        guard currentMark.isStaged else { return stagingPath }
+        try requireSpace(forCopyIn: returningPath, of: files, replacing: files)
+        let names = try disk.names(in: returningPath)
+        // The marker is moved first, because it identifies the other files as leftovers after a crash.
+        for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
+            for name in group { try disk.rename("\(returningPath)/\(name)", to: "\(path)/\(name)") }
+            try disk.syncDirectory(path)
+        }
+        try disk.syncDirectory(returningPath)
+        return path
+    }
+
+    /// Records that the data is now in the other location, in a backend of this type. Durable on return.
+    /// - Throws: `.poisoned` if a later start may find either marker. After any other error nothing has changed.
+    func switchPlace(toBackend type: String) throws(StorageError) {
+        try replaceMark { mark in
+            mark.type = type
+            mark.isStaged.toggle()
+        } write: { bytes, path throws(StorageError) in
+            let replacement = try FileReplacement(path, length: bytes.count, on: disk)
+            do throws(StorageError) {
+                try replacement.append(bytes)
+            } catch {
+                replacement.abandon()
+                throw error
+            }
+            do throws(StorageError) {
+                try replacement.commit()
+            } catch {
+                throw StorageError(
+                    .poisoned, "cannot record the backend change; check the disk, then restart the node",
+                    cause: error.description, path: path)
+            }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+import KVProtocols
+
+/// The marker files of the source and target directories, during and after a conversion.
+///
+/// The target's `.kv` contains `converting` until all data is copied and verified. Until then, the target has no
+/// backend marker and cannot be opened. Afterwards, the source's `.kv` contains `converted`, because both directories
+/// have the same identity and only one may continue.
+extension DataDirectory {
+    static let convertingName = "converting"
+    static let convertedName = "converted"
+
+    static func rejectConverted(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        guard let successor = try successor(of: path, disk) else { return }
+        throw StorageError(
+            .foreign,
+            "this data directory was converted to \(successor); use that directory and delete this one",
+            path: path)
+    }
+
+    /// The directory to which the data was converted; `nil` if the data is still here, or this directory is missing.
+    static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
+        guard try notes(in: path, disk).contains(convertedName) else { return nil }
+        return try readText("\(path)/.kv/\(convertedName)", disk)
+    }
+
+    /// The names in a directory's `.kv`; empty if either is missing.
+    private static func notes(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
+        do {
+            guard try disk.names(in: path).contains(".kv") else { return [] }
+            return try disk.names(in: "\(path)/.kv")
+        } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
+            return []
+        }
+    }
+
+    /// Rejects a directory that is the target of an unfinished conversion, because a node that started here would
+    /// obstruct the conversion.
+    static func rejectConverting(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        let notes = try disk.names(in: "\(path)/.kv")
+        guard notes.contains(convertingName), !notes.contains(markerName) else { return }
+        throw StorageError(
+            .foreign,
+            """
+            a conversion into this directory was interrupted; repeat the same `kv backend convert` command to \
+            finish it
+            """,
+            path: path)
+    }
+
+    /// Creates the target directory of a conversion, or resumes in one in which the same conversion was interrupted.
+    /// - Parameter note: identifies the data and its state. A conversion of anything else is not resumed.
+    /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
+    static func beginConversion(
+        into path: String, note: ConversionNote, _ disk: any StorageDisk
+    ) throws(StorageError) -> (lock: any StorageLock, isResumed: Bool) {
+        try makeDurable(path, disk)
+        try checkPermissions(path, disk)
+        let hidden = "\(path)/.kv"
+        let names = try disk.names(in: path)
+        if let first = names.filter(isContent).sorted().first, !names.contains(".kv") {
+            throw StorageError(
+                .foreign, "the target directory already contains '\(first)'; choose an empty directory", path: path)
+        }
+        try makeDurable(hidden, disk)
+        let lock = try disk.lock("\(hidden)/lock")
+        let isResumed: Bool
+        do throws(StorageError) {
+            let notes = try disk.names(in: hidden)
+            isResumed = notes.contains(convertingName)
+            guard !notes.contains(asideName) else {
+                throw StorageError(
+                    .foreign,
+                    "the target directory's previous data is still being moved aside; choose another directory",
+                    path: path)
+            }
+            try makeDurable("\(hidden)/journal", disk)
+            guard !notes.contains(markerName) else {
+                throw StorageError(
+                    .foreign, "the target directory already contains a node's data; choose an empty directory",
+                    path: path)
+            }
+            if isResumed {
+                guard try readText("\(hidden)/\(convertingName)", disk) == note.text else {
+                    throw StorageError(
+                        .foreign,
+                        """
+                        the target directory contains an interrupted conversion of other data, or of an earlier \
+                        state of this data; delete the target directory and convert again
+                        """, path: path)
+                }
+            } else {
+                guard !names.contains(where: isContent) else {
+                    throw StorageError(
+                        .foreign, "the target directory is not empty; choose another directory", path: path)
+                }
+                try writeText(note.text, hidden, convertingName, disk)
+            }
+        } catch {
+            lock.release()
+            throw error
+        }
+        return (lock, isResumed)
+    }
+
+    /// Abandons a conversion that has written nothing yet. If a backend has already created files in the directory,
+    /// this does nothing, and only that conversion can continue there. The caller holds the directory's lock.
+    static func abandonConversion(into path: String, _ disk: any StorageDisk) throws(StorageError) {
+        guard try !disk.names(in: path).contains(where: isContent) else { return }
+        try disk.remove("\(path)/.kv/\(convertingName)")
+        try disk.syncDirectory("\(path)/.kv")
+    }
+
+    /// The complete note of a conversion into the directory; `nil` if there is none.
+    static func conversionNote(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionNote? {
+        let hidden = "\(path)/.kv"
+        guard try notes(in: path, disk).contains(convertingName) else { return nil }
+        guard let note = ConversionNote(try readText("\(hidden)/\(convertingName)", disk)) else {
+            throw StorageError(
+                .damaged, "the conversion's marker file is unreadable", path: "\(hidden)/\(convertingName)")
+        }
+        return note
+    }
+
+    /// Copies the journal. After a clean stop, it holds only the position from which the next entries are numbered.
+    static func copyJournal(from source: String, to target: String, _ disk: any StorageDisk) throws(StorageError) {
+        let (from, to) = ("\(source)/.kv/journal", "\(target)/.kv/journal")
+        for name in try disk.names(in: to) { try disk.remove("\(to)/\(name)") }
+        for name in try disk.names(in: from).sorted() where SegmentHeader.number(of: name) != nil {
+            let file = try disk.open("\(from)/\(name)")
+            defer { file.close() }
+            let copy = try disk.create("\(to)/\(name)", length: file.length)
+            defer { copy.close() }
+            try copyContent(of: file, to: copy)
+            try copy.sync()
+        }
+        try disk.syncDirectory(to)
+    }
+
+    private static func copyContent(
+        of file: any StorageFile, to copy: any StorageFile
+    ) throws(StorageError) {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
+        defer { buffer.deallocate() }
+        var offset = 0
+        while offset < file.length {
+            let count = try file.read(at: offset, into: buffer)
+            guard count > 0 else { return }
+            let bytes = UnsafeRawBufferPointer(rebasing: buffer[..<count])
+            // The rest of a segment is zero, as it is in a new file.
+            if !bytes.allSatisfy({ $0 == 0 }) { try copy.write([bytes], at: offset) }
+            offset += count
+        }
+    }
+
+    /// Switches from the old directory to the new one. The old one is made unopenable before the new one can be opened.
+    /// After an interruption between these steps, another call finishes the switch. The caller holds the new
+    /// directory's lock.
+    static func finishConversion(
+        from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
+    ) throws(StorageError) {
+        // Files written by an earlier call may not be durable yet.
+        if try successor(of: source, disk) == nil {
+            try writeText(target, "\(source)/.kv", convertedName, disk)
+        } else {
+            try disk.syncDirectory("\(source)/.kv")
+        }
+        if try disk.names(in: "\(target)/.kv").contains(markerName) {
+            try disk.syncDirectory("\(target)/.kv")
+        } else {
+            try write(DirectoryMark(type: type, identity: identity, level: level), into: "\(target)/.kv", disk)
+        }
+        try disk.remove("\(target)/.kv/\(convertingName)")
+        try disk.syncDirectory("\(target)/.kv")
+    }
+}

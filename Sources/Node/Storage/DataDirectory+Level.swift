@@ -1,0 +1,78 @@
+public import KVProtocols
+
+/// The marker of a data directory, `.kv/backend`: the identity of its data, and the information that a binary needs to
+/// read it.
+///
+/// Its first line names the level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the level
+/// rejects the directory. Otherwise it would mistake newer records for corrupt ones, and repair them.
+struct DirectoryMark: Hashable {
+    var type: String
+    var identity: UInt64
+    var level = ClusterLevel.oldest
+    /// Whether the backend's files are in `.kv/staging`. Older releases reject such a marker as a newer format.
+    var isStaged = false
+
+    private static let prefix = "kv-data-folder "
+    private static let stagedSuffix = " staged"
+
+    var text: String {
+        let format = level == ClusterLevel.oldest ? 1 : level
+        let suffix = isStaged ? DirectoryMark.stagedSuffix : ""
+        return "\(DirectoryMark.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
+    }
+
+    /// - Throws: `.damaged` if the text is not a marker, `.foreign` if a newer release wrote it.
+    init(_ text: String, path: String) throws(StorageError) {
+        let lines = text.split(separator: "\n")
+        guard lines.count == 3, lines[0].hasPrefix(DirectoryMark.prefix), lines[1].hasPrefix("backend "),
+            lines[2].hasPrefix("id "), let identity = UInt64(lines[2].dropFirst(3), radix: 16)
+        else { throw StorageError(.damaged, "the data directory's marker file is unreadable", path: path) }
+        let isStaged = lines[0].hasSuffix(DirectoryMark.stagedSuffix)
+        let number = lines[0].dropFirst(DirectoryMark.prefix.count).dropLast(
+            isStaged ? DirectoryMark.stagedSuffix.count : 0)
+        let format = Int(number) ?? 0
+        guard format == 1 || ClusterLevel.oldest + 1...ClusterLevel.newest ~= format else {
+            throw StorageError(
+                .foreign, "the data directory has a newer format (\(lines[0])); use the version of kv that wrote it",
+                path: path)
+        }
+        self.init(
+            type: String(lines[1].dropFirst("backend ".count)), identity: identity,
+            level: format == 1 ? ClusterLevel.oldest : format)
+        self.isStaged = isStaged
+    }
+
+    init(type: String, identity: UInt64, level: Int = ClusterLevel.oldest) {
+        self.type = type
+        self.identity = identity
+        self.level = level
+    }
+}
+
+extension DataDirectory {
+    /// The highest level whose formats the data in `path` may have. It takes no lock, because a level only grows.
+    /// - Throws: `.io` without a marker, `.damaged` or `.foreign` when the marker can't be understood.
+    package static func level(of path: String) throws(StorageError) -> Int {
+        try marker("\(place(of: path))/.kv/\(markerName)", SystemDisk()).level
+    }
+}
+
+extension NodeStorage {
+    /// The highest level whose formats may be written to the data directory. `raise(to:)` raises it.
+    public var level: Int { raisedLevel ?? directory.level }
+
+    /// Allows the formats of a higher level in the data directory, which older binaries reject from then on. Durable on
+    /// return, and blocks on the disk. Has no effect if the directory already has the level.
+    /// - Throws: `.full`, `.readOnly`, `.io`. Nothing of that level may then be stored.
+    public func raise(to level: Int) throws(StorageError) {
+        guard level > self.level else { return }
+        try directory.ballast.relieving { () throws(StorageError) in
+            try directory.replaceMark { mark in
+                mark.level = level
+            } write: { bytes, path throws(StorageError) in
+                try FileReplacement.write(bytes, to: path, on: directory.disk)
+            }
+        }
+        raisedLevel = level
+    }
+}

@@ -1,0 +1,48 @@
+import Glibc
+import KVProtocols
+
+/// Resolves the real path of a data directory. Operators often keep data behind symbolic links (`/var/lib/kv` on
+/// another disk). Links in the directory's path, including its last component, are resolved once, here. No link inside
+/// a data directory is followed.
+extension DataDirectory {
+    /// The absolute path of a directory without symbolic links, whether or not the directory exists yet. A relative
+    /// path is relative to the working directory. Components that cannot be resolved are kept; opening the path then
+    /// reports the reason.
+    public static func place(of path: String) -> String {
+        if let found = realPath(path) { return found }
+        var above = path[...]
+        while above.count > 1, above.hasSuffix("/") { above.removeLast() }
+        let name = above.split(separator: "/").last.map(String.init) ?? ""
+        // A dangling link is kept, because creating a directory there would hide that a disk is not mounted.
+        guard !above.isEmpty, above != "/", ![".", "..", ""].contains(name), !isThere(String(above)) else {
+            return path
+        }
+        above.removeLast(name.count)
+        let parent = place(of: above.isEmpty ? "." : String(above))
+        return parent.hasSuffix("/") ? parent + name : "\(parent)/\(name)"
+    }
+
+    /// Rejects a new data directory below another one, because wiping the outer one would delete it too.
+    /// - Throws: `.invalid`.
+    package static func requireOutsideOthers(_ path: String) throws(StorageError) {
+        var inner = place(of: path)
+        while case let outer = parentDirectory(of: inner), outer != inner {
+            guard !isThere("\(outer)/.kv/\(markerName)") else {
+                throw StorageError(
+                    .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
+            }
+            inner = outer
+        }
+    }
+
+    private static func realPath(_ path: String) -> String? {
+        guard let found = realpath(path, nil) else { return nil }
+        defer { free(found) }
+        return String(cString: found)
+    }
+
+    private static func isThere(_ path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0
+    }
+}

@@ -1,0 +1,224 @@
+public import KVProtocols
+import Synchronization
+
+/// A node's data directory. It is opened by one process at a time, readable only by its owner, and marked with the type
+/// of its backend.
+///
+/// The backend's files are directly inside it. The node's own files are in `.kv`: `lock` (held with `flock`, contains
+/// the process ID), `backend` (the marker), `journal` and `ballast`. Directories named `.kv-old-...` hold data that was
+/// moved aside.
+public final class DataDirectory: Sendable {
+    static let markerName = "backend"
+
+    /// The directory's path. It is absolute and has no symbolic links if it was opened by `init(path:backendType:)`.
+    public let path: String
+    /// The type of the directory's backend when it was opened.
+    public let backendType: String
+    /// A random number chosen when the directory was created.
+    public let identity: UInt64
+    /// The level that a binary needed to read the content when the directory was opened.
+    public let level: Int
+    /// Whether the directory had no data and was initialized when it was opened.
+    public let isNew: Bool
+    /// Space reserved for a full disk.
+    public let ballast: Ballast
+    let disk: any StorageDisk
+    private let lock: any StorageLock
+    private let mark: Mutex<DirectoryMark>
+    /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
+    private let markWriting = Mutex(())
+
+    /// Opens the directory, or creates it (mode 0700, with missing parents). Its path may be or contain a symbolic
+    /// link.
+    ///
+    /// Completes an interrupted `setAside`, regardless of the data's backend type. The directory is then empty; see
+    /// `isBeingSetAside`.
+    /// - Throws: `.invalid` if other users can access the directory; `.inUse` if a process has it open; `.foreign` if
+    ///   it holds another backend's or unknown files, was converted, or is the target of a conversion; `.damaged` if
+    ///   its marker is missing or unreadable; `.full`, `.readOnly`, `.io`.
+    public convenience init(path: String, backendType: String) throws(StorageError) {
+        try self.init(
+            path: DataDirectory.place(of: path), backendType: backendType, disk: SystemDisk(),
+            newIdentity: UInt64.random(in: 1...UInt64.max))
+    }
+
+    /// - Parameter newIdentity: the identity for a directory without data. `nil` opens only a directory that a node has
+    ///   used, and neither starts nor completes anything in it.
+    init(
+        path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
+        reserveUnit: Int = Reserves.standardUnit
+    ) throws(StorageError) {
+        self.path = path
+        self.backendType = backendType
+        self.disk = disk
+        ballast = Ballast(disk, directory: path, pieceBytes: reserveUnit)
+        try DataDirectory.makeDurable(path, disk)
+        try DataDirectory.checkPermissions(path, disk)
+        let hidden = "\(path)/.kv"
+        // This check precedes any write, so that a directory with other files stays unchanged.
+        try DataDirectory.requireOwn(path, disk)
+        try DataDirectory.makeDurable(hidden, disk)
+        lock = try ballast.relieving { () throws(StorageError) in try disk.lock("\(hidden)/lock") }
+        let found: DirectoryMark
+        do throws(StorageError) {
+            try DataDirectory.rejectConverted(path, disk)
+            try DataDirectory.rejectConverting(path, disk)
+            if newIdentity == nil { try DataDirectory.rejectHalfSetAside(path, disk) }
+            try DataDirectory.finishSettingAside(path, disk)
+            // This always syncs `hidden`, and with it the name of a marker whose process crashed before syncing it.
+            try DataDirectory.makeDurable("\(hidden)/journal", disk)
+            // The marker is read only now, because another process may have written it before it released the lock.
+            if try disk.names(in: hidden).contains(DataDirectory.markerName) {
+                found = try DataDirectory.readMarker("\(hidden)/\(DataDirectory.markerName)", type: backendType, disk)
+                isNew = false
+            } else {
+                try DataDirectory.requireNoJournal("\(hidden)/journal", disk)
+                guard let newIdentity else {
+                    throw StorageError(.foreign, "the directory contains no node data", path: path)
+                }
+                found = DirectoryMark(type: backendType, identity: newIdentity)
+                isNew = true
+                try DataDirectory.write(found, into: hidden, disk)
+            }
+        } catch {
+            lock.release()
+            throw error
+        }
+        identity = found.identity
+        level = found.level
+        mark = Mutex(found)
+        if newIdentity != nil { ballast.resume() }
+    }
+
+    deinit { release() }
+
+    var journal: JournalDirectory { JournalDirectory(disk: disk, path: "\(path)/.kv/journal") }
+
+    /// Whether a node's storage has been opened here.
+    package func hasJournal() throws(StorageError) -> Bool {
+        try journal.names().contains { SegmentHeader.number(of: $0) != nil }
+    }
+
+    var currentMark: DirectoryMark { mark.locked { $0 } }
+
+    /// `level`, including any raises since the directory was opened.
+    package var currentLevel: Int { currentMark.level }
+
+    /// Changes the marker, from any thread. `write` must durably replace the file at the path.
+    func replaceMark(
+        _ change: (inout DirectoryMark) -> Void, write: ([UInt8], _ path: String) throws(StorageError) -> Void
+    ) throws(StorageError) {
+        try markWriting.locked { _ throws(StorageError) in
+            var changed = currentMark
+            change(&changed)
+            try write(Array(changed.text.utf8), "\(path)/.kv/\(DataDirectory.markerName)")
+            mark.locked { [changed] in $0 = changed }
+        }
+    }
+
+    /// Lets other processes open the directory. Repeating the call is harmless.
+    public func release() { lock.release() }
+
+    /// Creates the directory if it is missing. Makes its name durable in either case, because an earlier creator may
+    /// not have done so.
+    static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        let above = parentDirectory(of: path)
+        switch try disk.makeDirectory(path) {
+        case .made:
+            try disk.syncDirectory(above)
+        case .existed:
+            do {
+                try disk.syncDirectory(above)
+            } catch  where error.code == .readOnly {
+                // A parent directory without read permission belongs to another user, who is responsible for the
+                // durability of the name.
+            }
+        case .parentMissing:
+            guard above != path else { throw StorageError(.io, "cannot create the directory", path: path) }
+            try makeDurable(above, disk)
+            try makeDurable(path, disk)
+        }
+    }
+
+    static func checkPermissions(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        guard let bits = try disk.permissions(ofDirectory: path) else {
+            throw StorageError(.invalid, "the data path is not a directory", path: path)
+        }
+        guard bits & 0o077 == 0 else {
+            throw StorageError(
+                .invalid,
+                "the data directory is accessible to other users; use a subdirectory, or run: chmod 700 \(path)",
+                path: path)
+        }
+    }
+
+    /// A directory without a marker must be empty, because the file backend would mistake any file in it for a key.
+    private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        var names = try disk.names(in: path)
+        var cure = "choose an empty directory"
+        if names.contains(".kv") {
+            let hidden = try disk.names(in: "\(path)/.kv")
+            if [markerName, asideName, convertingName].contains(where: hidden.contains) { return }
+            names.removeAll(where: try keptEntries(in: path, disk).contains)
+            if hidden.contains("journal") {
+                cure =
+                    "if it was one, its file .kv/\(markerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
+            }
+        }
+        guard let first = names.filter({ isContent($0) }).sorted().first else { return }
+        throw StorageError(
+            .foreign,
+            "the directory is not a data directory and already contains '\(first)'; \(cure)",
+            path: path)
+    }
+
+    /// Rejects a journal without a marker. The marker is durable before the journal is created, so such segments are
+    /// the remains of a corrupt data directory.
+    private static func requireNoJournal(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+        guard try disk.names(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
+        throw StorageError(
+            .damaged,
+            """
+            the data directory has a journal, but its marker file is missing; \(StorageError.rebuildAdvice)
+            """, path: path)
+    }
+
+    static func write(_ mark: DirectoryMark, into hidden: String, _ disk: any StorageDisk) throws(StorageError) {
+        try writeText(mark.text, hidden, markerName, disk)
+    }
+
+    /// Writes a small file atomically: after a crash it exists completely or not at all. Durable on return.
+    static func writeText(
+        _ text: String, _ directory: String, _ name: String, _ disk: any StorageDisk
+    ) throws(StorageError) {
+        try FileReplacement.write(Array(text.utf8), to: "\(directory)/\(name)", on: disk)
+    }
+
+    private static func readMarker(
+        _ path: String, type: String, _ disk: any StorageDisk
+    ) throws(StorageError) -> DirectoryMark {
+        let marker = try marker(path, disk)
+        guard marker.type == type else {
+            throw StorageError(
+                .foreign,
+                """
+                the data directory belongs to the backend '\(marker.type)', but '\(type)' is configured; set the \
+                backend type to '\(marker.type)', run `kv backend convert`, or \(StorageError.rebuildAdvice)
+                """, path: path)
+        }
+        return marker
+    }
+
+    static func marker(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> DirectoryMark {
+        try DirectoryMark(readText(path, disk), path: path)
+    }
+
+    static func readText(_ path: String, _ disk: any StorageDisk, limit: Int = 4096) throws(StorageError) -> String {
+        let file = try disk.open(path)
+        defer { file.close() }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: min(max(file.length, 1), limit), alignment: 1)
+        defer { buffer.deallocate() }
+        let count = try file.read(at: 0, into: buffer)
+        return String(decoding: buffer[..<count], as: UTF8.self)
+    }
+}

@@ -1,0 +1,77 @@
+public import KVProtocols
+
+extension StorageConversion.Place {
+    /// Passes every record in a stopped node's data directory to `body`, including tombstones. The records are ordered
+    /// by partition and key, in pages of up to 1,000 records or 16 MiB. Records that are only in the journal are first
+    /// flushed to the backend. A transaction that the node knows to have taken effect is included completely, and any
+    /// other not at all.
+    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if it holds no such data or is partly moved
+    ///   aside, `.unsupported` for a backend that is not durable, `.damaged` if a record fails verification, the
+    ///   backend's errors as `StorageError`, and the errors of `body`.
+    public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
+        let disk = SystemDisk()
+        try drainJournal(partitions, disk)
+        let directory = try DataDirectory(path: path, backendType: type, disk: disk, newIdentity: nil)
+        defer { directory.release() }
+        let backend = try open(partitions)
+        let result = Result {
+            for partition in 0..<partitions {
+                let id = PartitionID(UInt16(partition))
+                var missing = try DirectoryRecords.missing(of: id, in: backend)[...]
+                var pages = RecordPages(backend, id, after: nil, limits: FlushJob.Limits())
+                while let page = try pages.next() { try body(DirectoryRecords.merge(page, &missing)) }
+                if !missing.isEmpty { try body(missing.map { ($0.key, $0.record) }) }
+            }
+        }
+        try backend.close()
+        try result.get()
+    }
+}
+
+private enum DirectoryRecords {
+    /// The writes of chosen transactions that this member has not stored yet, in key order.
+    ///
+    /// A transaction's write is sent only once the transaction is chosen. Every transaction listed before it in the
+    /// transaction record is then chosen too. All transactions up to the last one with a stored write have therefore
+    /// taken effect. A newer write from the same leader proves the same.
+    static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
+        guard let register = try BackendRegister.register(backend, partition)?.register else { return [] }
+        var held: [Key: Version] = [:]
+        for write in register.entries.flatMap(\.writes) {
+            held[write.key] = try backend.version(partition, write.key) ?? .zero
+        }
+        let last = register.entries.lastIndex { entry in
+            entry.writes.contains { write in
+                let version = held[write.key] ?? .zero
+                return version.ballot == write.record.version.ballot && version >= write.record.version
+            }
+        }
+        guard let last else { return [] }
+        var newest: [Key: KeyRecord] = [:]
+        for write in register.entries[...last].flatMap(\.writes) where write.record.version > held[write.key] ?? .zero {
+            newest[write.key] = write
+        }
+        return newest.values.sorted { $0.key < $1.key }
+    }
+
+    /// Merges the missing records up to the page's last key into the page.
+    static func merge(
+        _ page: [(key: Key, record: Record)], _ missing: inout ArraySlice<KeyRecord>
+    ) -> [(key: Key, record: Record)] {
+        guard !missing.isEmpty else { return page }
+        var merged: [(key: Key, record: Record)] = []
+        for entry in page {
+            while let next = missing.first, next.key < entry.key {
+                merged.append((next.key, next.record))
+                missing.removeFirst()
+            }
+            if let next = missing.first, next.key == entry.key {
+                merged.append((next.key, next.record))
+                missing.removeFirst()
+            } else {
+                merged.append(entry)
+            }
+        }
+        return merged
+    }
+}

@@ -1,0 +1,166 @@
+public import KVProtocols
+
+/// The storage's size, and the limits that bound it.
+extension NodeStorage {
+    /// The estimated memory of all changes that the backend lacks.
+    public var overlayBytes: Int { view.overlayBytes }
+
+    package var overlayLimitBytes: Int { settings.overlayLimitBytes }
+
+    /// Whether clients' writes should wait: the overlay is at its limit, or frequent rewrites of one key make the
+    /// journal grow far beyond it.
+    public var isOverLimit: Bool {
+        isOver(settings.overlayLimitBytes)
+    }
+
+    /// Whether peers' records should wait, too: at twice the clients' limit, in memory or in the journal's queue.
+    public var isFarOverLimit: Bool { isOver(2 * settings.overlayLimitBytes) }
+
+    /// Whether the backend currently accepts nothing and the overlay is full. Other nodes should then lead.
+    public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
+
+    /// Whether a batch found corruption in the backend. Intact records can be read, but no writes may be accepted: the
+    /// remedy is an empty data directory, and entries that are only in the journal would be lost with the old one.
+    public var isCorrupt: Bool { degradations.flushFailure == .damaged }
+
+    /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
+    package var isAheadOfFreeSpace: Bool { isAhead(times: 1) }
+
+    /// The same for peers' values, at twice the limit.
+    package var isFarAheadOfFreeSpace: Bool { isAhead(times: 2) }
+
+    private func isAhead(times factor: Int) -> Bool {
+        view.journalBytes / factor > directory.ballast.maximumUnflushedBytes
+            || usesFilePerRecord && view.overlayEntries / factor > directory.ballast.maximumUnflushedFiles
+    }
+
+    /// See `Reserves.standardUnit`.
+    package var reserveUnit: Int { directory.ballast.pieceBytes }
+
+    /// The state of the disk. Reading it takes no lock.
+    package var diskCondition: SpacePolicy.Disk {
+        if isCorrupt { return .corrupt }
+        guard let code = degradation?.code, code == .full || code == .readOnly else { return .writable }
+        return isDiskLow ? .low : .blocked
+    }
+
+    /// The policy for a write of this size. It takes locks only for a write that the ballast may not cover.
+    package func spacePolicy(for bytes: Int) -> SpacePolicy {
+        SpacePolicy(
+            disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
+            backlog: !isAheadOfFreeSpace ? .below : isFarAheadOfFreeSpace ? .farOver : .over,
+            isFlushBlocked: degradations.isBackendBlocked, takesDeletesOnly: takesDeletesOnly,
+            space: bytes > reserveUnit / 2 ? freeSpace : nil)
+    }
+
+    /// `nil` if the disk does not report its size.
+    package var freeSpace: FreeSpace? {
+        guard let space = directory.ballast.space else { return nil }
+        let files = journal.metrics
+        return FreeSpace(
+            free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
+            unflushed: view.journalBytes, unwritten: stagedBytes - files.entryBytes, allocated: files.allocatedSpace,
+            journalReserve: files.reserveSpace, reserveCapacity: files.reserveCapacity,
+            takenWhileFull: view.journalBytes - backlogWithSpace, ballast: space.ballastBytes, ballastFile: reserveUnit,
+            usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
+    }
+
+    /// See `Heartbeat.bytesForMoves`.
+    private var bytesForMoves: Int? {
+        guard backend.capabilities.durable, let space = freeSpace, let volume = directory.ballast.space?.volume else {
+            return nil
+        }
+        return MoveSpace.bytes(in: space, segment: settings.segmentBytes, volume: volume)
+    }
+
+    /// Whether records of this size for a new replica certainly leave space for the clients' writes.
+    package func admitsMove(ofBytes size: Int) -> Bool {
+        guard let bytes = bytesForMoves, let space = freeSpace else { return true }
+        return moveSpace.admits(size, available: bytes, in: space, staged: stagedBytes)
+    }
+
+    private var diskReserve: UInt64 {
+        Reserves.disk(configured: settings.reserveBytes, volume: directory.ballast.space?.volume ?? 0)
+    }
+
+    /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
+    package func measureFreeSpace() { directory.ballast.measureFreeSpace() }
+
+    /// Makes the disk count as full for a few seconds, because a peer's write does not fit.
+    package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
+
+    /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
+    public var takesDeletesOnly: Bool { directory.ballast.isHalved }
+
+    /// Whether the journal is waiting for a full or read-only disk to accept writes again.
+    public var isJournalRejected: Bool { degradations.isJournalRejected }
+
+    /// How long the backend has been working on a batch that exceeded its timeout; `nil` when there is no such batch.
+    public var flushStallMilliseconds: UInt64? {
+        guard let time = flusher.batchDuration, time > longestBatch else { return nil }
+        return UInt64(time / .milliseconds(1))
+    }
+
+    /// `degradation`, unless it only repeats `flushStallMilliseconds`.
+    public var degradationBesidesHang: StorageError? {
+        degradations.reasonBesidesHang(isBallastShort: directory.ballast.isShort)
+    }
+
+    func isOver(_ limit: Int) -> Bool {
+        view.overlayBytes > limit || view.journalBytes / 4 > limit
+    }
+
+    /// The storage's statistics. O(1) except for the first call, which measures the backend. Later calls return the
+    /// backend's last statistics, and request new ones from the flusher's thread if a second or more has passed since
+    /// the last request.
+    /// - Throws: the backend's errors.
+    public func statistics() throws(StorageError) -> StorageStatistics {
+        let metrics = journal.metrics
+        let isDue = schedule.measureIfDue()
+        let backend = try flusher.statistics(refreshing: isDue)
+        if isDue {
+            journal.changeSpares(.check)
+            moveSpace.noteMeasurement(staged: stagedBytes)
+        }
+        noteSpace(backend)
+        degradations.noteBackend(backend.notice)
+        return StorageStatistics(
+            backend: backend, overlayEntries: view.overlayEntries,
+            overlayBytes: view.overlayBytes,
+            journalSegments: metrics.segments, journalBytes: metrics.bytes, journalSyncs: metrics.syncs,
+            flushes: flusher.flushes, appended: appended, durable: durable, flushed: flushed,
+            scrub: scrub?.metrics ?? ScrubMetrics(),
+            reservedBytes: metrics.bytes + metrics.spareBytes + UInt64(directory.ballast.presentBytes),
+            missingReserveBytes: self.backend.capabilities.durable
+                ? UInt64(metrics.missingReserveBytes + directory.ballast.usedBytes) : 0,
+            bytesForMoves: bytesForMoves.map { UInt64(moveSpace.usable(of: $0)) })
+    }
+
+    /// Call after a flush, which measures the free space. A burst can use up the disk reserve between two `statistics`.
+    func noticeLowDisk() {
+        guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.space else { return }
+        let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
+        if bytes < diskReserve { degradations.noteSpace(bytes, reserve: diskReserve) }
+    }
+
+    /// Reusable space inside the backend's files counts as free: writes that fit into it need nothing from the disk,
+    /// and it is the only space that deletes free.
+    private func noteSpace(_ metrics: BackendStatistics) {
+        reusableBytes = Int(clamping: metrics.bytesReusable)
+        let bytes = metrics.bytesFree + metrics.bytesReusable
+        let reserve = diskReserve
+        guard backend.capabilities.durable else { return }
+        degradations.hasFewInodes = directory.ballast.space?.hasFewFiles == true
+        let files: JournalThread.Metrics = journal.metrics
+        if files.missingSpareBytes > 0,
+            metrics.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * files.missingSpareBytes)
+        {
+            journal.changeSpares(.add)
+        }
+        guard reserve > 0 else { return }
+        let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
+        degradations.noteSpace(bytes, reserve: reserve, stored: stored)
+        // Otherwise the journal keeps its spares, because on a full disk it could not allocate them again.
+        if degradations.isLowAfterDeletes, bytes + files.spareBytes >= reserve { journal.changeSpares(.remove) }
+    }
+}

@@ -1,0 +1,27 @@
+/// The progress of the scrub of a node's backend, and its findings since the data directory was opened.
+public struct ScrubMetrics: Hashable, Sendable {
+    /// The number of records read and verified, tombstones included.
+    public var records: UInt64 = 0
+    /// The size of their keys and values.
+    public var bytes: UInt64 = 0
+    /// The number of records that failed verification twice; one that is not repaired counts again in the next pass.
+    public var corrupt: UInt64 = 0
+    /// The number of partitions with a part in which not even the keys can be read. Counted again in every pass.
+    public var unreadable: UInt64 = 0
+    /// The number of completed passes over the whole backend.
+    public var passes: UInt64 = 0
+    /// The number of partitions that the current pass has completed.
+    public var partitionsDone = 0
+    public var partitions = 0
+
+    public init() {}
+}
+
+/// One completed pass over the whole backend.
+public struct ScrubPass: Hashable, Sendable {
+    public var records: UInt64
+    public var bytes: UInt64
+    public var corrupt: UInt64
+    public var unreadable: UInt64
+    public var milliseconds: UInt64
+}

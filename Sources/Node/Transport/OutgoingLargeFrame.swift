@@ -1,0 +1,89 @@
+internal import KVProtocols
+internal import NIOCore
+
+/// A part of a large frame of messages, in a frame of its own, so that other messages can be sent in between.
+///
+///     0  length of the whole content u32   4  offset of this part u32   8 the part
+///
+/// Since level 6 (`ClusterLevel.pieces`).
+struct PeerPiece {
+    static let headerLength = 8
+    /// The length of a piece: a tenth of a second at 10 Mbit/s.
+    static let length = 128 << 10
+
+    var total: Int
+    var offset: Int
+    var part: ByteBuffer
+
+    init(total: Int, offset: Int, part: ByteBuffer) {
+        self.total = total
+        self.offset = offset
+        self.part = part
+    }
+
+    init(_ content: ByteBuffer) throws(PeerCodecError) {
+        part = content
+        guard let total = part.readInteger(endianness: .little, as: UInt32.self),
+            let offset = part.readInteger(endianness: .little, as: UInt32.self)
+        else { throw .truncated }
+        self.total = Int(total)
+        self.offset = Int(offset)
+    }
+
+    /// The header of the piece. It is written directly before the part, which therefore need not be copied.
+    func head(allocator: ByteBufferAllocator) -> ByteBuffer {
+        var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + PeerPiece.headerLength)
+        buffer.writeInteger(UInt32(1 + PeerPiece.headerLength + part.readableBytes), endianness: .little)
+        buffer.writeInteger(PeerFrameKind.piece.rawValue)
+        buffer.writeInteger(UInt32(total), endianness: .little)
+        buffer.writeInteger(UInt32(offset), endianness: .little)
+        return buffer
+    }
+}
+
+/// A large frame that is sent in parts.
+struct OutgoingLargeFrame {
+    /// Whether the frame must be sent in one piece, as before level 6, so that all other messages wait until it ends.
+    let isWhole: Bool
+    private let total: Int
+    private var rest: ByteBuffer
+
+    /// - Parameter frame: a frame of messages, including its prefix.
+    init(_ frame: ByteBuffer, isWhole: Bool) {
+        self.isWhole = isWhole
+        rest = frame
+        if !isWhole { rest.moveReaderIndex(forwardBy: PeerCodec.prefixLength) }
+        total = rest.readableBytes
+    }
+
+    var isOver: Bool { rest.readableBytes == 0 }
+
+    /// The buffers to write next, in order.
+    mutating func next(allocator: ByteBufferAllocator) -> [ByteBuffer] {
+        let offset = total - rest.readableBytes
+        guard let part = rest.readSlice(length: min(PeerPiece.length, rest.readableBytes)), part.readableBytes > 0
+        else {
+            return []
+        }
+        return isWhole
+            ? [part] : [PeerPiece(total: total, offset: offset, part: part).head(allocator: allocator), part]
+    }
+}
+
+/// A large frame that arrives in pieces, in order.
+struct IncomingLargeFrame {
+    private var content = ByteBuffer()
+
+    /// Adds a piece, and returns the whole content if it was the last one.
+    mutating func add(_ piece: PeerPiece) throws(PeerCodecError) -> ByteBuffer? {
+        var part = piece.part
+        guard piece.total < PeerCodec.maximumFrameLength, part.readableBytes > 0, piece.offset == content.readableBytes,
+            piece.offset + part.readableBytes <= piece.total
+        else { throw .malformed(.frame) }
+        if piece.offset == 0 { content.reserveCapacity(piece.total) }
+        content.writeBuffer(&part)
+        guard content.readableBytes == piece.total else { return nil }
+        defer { content = ByteBuffer() }
+        return content
+    }
+}

@@ -1,0 +1,133 @@
+internal import Glibc
+internal import NIOCore
+internal import KVSystem
+internal import NIOPosix
+internal import Synchronization
+
+/// Resolves the host names of peers. Lookups run concurrently, because the name of a missing machine may take many
+/// seconds to fail, but each name has only one lookup at a time.
+///
+/// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread.
+final class PeerResolver: @unchecked Sendable {
+    /// The result of a lookup. Ports are 0.
+    enum Resolution: Sendable {
+        case found([SocketAddress])
+        case failed(String)
+    }
+
+    /// Resolves a name. Blocks for as long as the system's resolver takes.
+    typealias LookUp = @Sendable (_ host: String) -> Resolution
+
+    /// The maximum number of concurrent lookups. Further ones wait.
+    private static let maximumThreads = 64
+    /// How long a result is cached, because several peers may have the same host name.
+    private static let freshness = TimeAmount.milliseconds(500)
+
+    private let loop: any EventLoop
+    private let lookUp: LookUp
+    /// Called with each name whose lookup has finished.
+    var onResponse: (String) -> Void = { _ in }
+    private var responses: [String: (response: Resolution, until: NIODeadline)] = [:]
+    private var inProgress: Set<String> = []
+    private var waiting: [String] = []
+    /// Whether the loop still accepts results. A thread that is resolving a name cannot be stopped, so its result may
+    /// arrive after `close`.
+    private let isOpen = Mutex(true)
+
+    init(loop: any EventLoop, lookUp: @escaping LookUp = PeerResolver.system) {
+        self.loop = loop
+        self.lookUp = lookUp
+    }
+
+    /// The cached result for the name. Otherwise starts a lookup, unless one is pending, and returns `nil`;
+    /// `onResponse` is called when it finishes.
+    func resolution(_ host: String) -> Resolution? {
+        if let known = responses[host] {
+            if known.until > .now() { return known.response }
+            responses[host] = nil
+        }
+        guard !inProgress.contains(host), !waiting.contains(host) else { return nil }
+        waiting.append(host)
+        startWaiting()
+        return nil
+    }
+
+    private func startWaiting() {
+        while inProgress.count < Self.maximumThreads, !waiting.isEmpty {
+            let host = waiting.removeFirst()
+            inProgress.insert(host)
+            do {
+                try WorkerThread.detach("kv-resolver") { [self, lookUp] in
+                    let response = lookUp(host)
+                    isOpen.locked { isOpen in
+                        if isOpen { loop.execute { self.take(response, of: host) } }
+                    }
+                }
+            } catch {
+                loop.execute { self.take(.failed("cannot start a resolver thread"), of: host) }
+            }
+        }
+    }
+
+    private func take(_ response: Resolution, of host: String) {
+        let now = NIODeadline.now()
+        inProgress.remove(host)
+        responses = responses.filter { $0.value.until > now }
+        responses[host] = (response, now + Self.freshness)
+        startWaiting()
+        onResponse(host)
+    }
+
+    /// Ignores all later results.
+    func close() {
+        isOpen.locked { $0 = false }
+        waiting = []
+        onResponse = { _ in }
+    }
+
+    /// Parses an IP address, which needs no lookup. The port is 0.
+    static func literal(_ host: String) -> SocketAddress? {
+        // This throws for a host name, which is not an error here.
+        try? SocketAddress(ipAddress: host, port: 0)
+    }
+
+    /// Uses the system's resolver: `/etc/hosts`, name servers, and other configured sources.
+    static let system: LookUp = { host in
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var list: UnsafeMutablePointer<addrinfo>?
+        let code = getaddrinfo(host, nil, &hints, &list)
+        guard code == 0 else { return .failed(String(cString: gai_strerror(code)).lowercased()) }
+        defer { freeaddrinfo(list) }
+        var found: [SocketAddress] = []
+        var next = list
+        while let entry = next?.pointee {
+            if let address = entry.ai_addr {
+                let raw = UnsafeRawPointer(address)
+                switch entry.ai_family {
+                case AF_INET: found.append(SocketAddress(raw.loadUnaligned(as: sockaddr_in.self)))
+                case AF_INET6: found.append(SocketAddress(raw.loadUnaligned(as: sockaddr_in6.self)))
+                default: break
+                }
+            }
+            next = entry.ai_next
+        }
+        return found.isEmpty ? .failed("the peer has no address") : .found(found)
+    }
+}
+
+/// Known addresses in the form that SwiftNIO expects.
+struct FoundAddresses: Resolver {
+    let loop: any EventLoop
+    let addresses: [SocketAddress]
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet })
+    }
+
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet6 })
+    }
+
+    func cancelQueries() {}
+}

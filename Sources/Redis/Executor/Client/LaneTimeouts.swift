@@ -1,0 +1,36 @@
+import KVOperations
+
+/// Decides how long a lane's submissions wait, based on the replies that the lane has received. Times are in
+/// milliseconds.
+struct LaneTimeouts {
+    private let timeout: UInt64
+    private let isForWrites: Bool
+    /// When attempts started to end without a response; `nil` if the last attempt got one.
+    private var failingSince: UInt64?
+    /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
+    /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
+    private(set) var margin: UInt64 = 0
+
+    init(timeout: UInt64, isForWrites: Bool) {
+        self.timeout = timeout
+        self.isForWrites = isForWrites
+    }
+
+    /// Whether the size of a message can explain the lack of a response.
+    var waitsForTransfer: Bool { failingSince == nil }
+
+    mutating func note(_ reply: ApplicationReply, took: UInt64, now: UInt64) {
+        let isOverloaded = isForWrites && reply == .refused(.overloaded)
+        margin = isOverloaded ? min(max(margin, 3 * took, timeout / 8), timeout / 2) : 0
+        if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? now }
+    }
+
+    /// The deadline of a submission in the queue. Reads keep waiting for their turn as long as the leader responds.
+    func deadline(of submission: Submission, now: UInt64) -> UInt64 {
+        !isForWrites && now < (failingSince ?? now) + timeout ? submission.finalDeadline : submission.deadline
+    }
+
+    /// The pause after a rejection. An overloaded leader runs a batch before it rejects it, which takes CPU time from
+    /// the flush that it waits for.
+    func pause(after took: UInt64) -> UInt64 { min(took, margin / 4) }
+}

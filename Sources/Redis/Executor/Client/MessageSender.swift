@@ -1,0 +1,54 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Sends messages to the executor on behalf of a listener.
+final class MessageSender {
+    unowned let host: any ClientHost
+    let settings: DatabaseClient.Settings
+    /// Sent with the next message. If that is lost, the executor wakes the waiter, and it is cancelled again.
+    var cancelledWaiters: [UInt64] = []
+    /// When the leader last accepted a part of a long message.
+    private(set) var uploadedAt: UInt64?
+    private var uploads: UInt64 = 0
+
+    init(host: any ClientHost, settings: DatabaseClient.Settings) {
+        self.host = host
+        self.settings = settings
+    }
+
+    func send(_ body: ListenerMessage.Body, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
+        let message: Bytes = encode(body, cancelling: exchange(&cancelledWaiters, with: []))
+        guard message.count > settings.undividedBytes, case .batch(let batch) = body else {
+            return host.call(message, timeout: timeout, completion: completion)
+        }
+        guard host.level >= ClusterLevel.largeCommits else { return completion(.unsupported) }
+        uploads += 1
+        let first: MessagePart = MessagePart(
+            upload: uploads, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
+        send(message[...], from: first, timeout: timeout, completion: completion)
+    }
+
+    private func send(
+        _ rest: ArraySlice<UInt8>, from next: MessagePart, timeout: UInt64,
+        completion: @escaping (ApplicationReply) -> Void
+    ) {
+        var part: MessagePart = next
+        part.bytes = Bytes(rest.prefix(min(MessagePart.maximumBytes, settings.undividedBytes)))
+        part.isLast = part.bytes.count == rest.count
+        let message: Bytes = encode(.part(part), cancelling: [])
+        guard !part.isLast else { return host.call(message, timeout: timeout, completion: completion) }
+        host.call(message, timeout: timeout) { [self] reply in
+            // Without its last part, the message has no effect.
+            guard case .response = reply else { return completion(reply == .unknown ? .refused(.timeout) : reply) }
+            uploadedAt = host.now
+            part.index += 1
+            send(rest.dropFirst(part.bytes.count), from: part, timeout: timeout, completion: completion)
+        }
+    }
+
+    private func encode(_ body: ListenerMessage.Body, cancelling waiters: [UInt64]) -> Bytes {
+        ListenerMessage(database: settings.database, sender: settings.sender, cancelledWaiters: waiters, body: body)
+            .encoded
+    }
+}

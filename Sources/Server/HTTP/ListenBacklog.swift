@@ -1,0 +1,79 @@
+internal import Dispatch
+internal import Glibc
+internal import NIOCore
+
+/// Responds to the clients that are still in the listen backlog when the server closes its socket. They may already
+/// have sent a request, and without a response could not know whether it was applied.
+enum ListenBacklog {
+    /// The total time that these clients get to read the response, which directs them to another server.
+    private static let timeout = TimeAmount.milliseconds(500)
+    /// How long TCP handshakes in progress may take to complete.
+    private static let handshakeMicroseconds: UInt32 = 100_000
+
+    private static let queue = DispatchQueue(label: "kv.http.last-calls", attributes: .concurrent)
+
+    private static let noSignal = CInt(MSG_NOSIGNAL)
+
+    /// Keeps the listening socket open after its channel closes, until the clients in its backlog have been handled.
+    static func take(whenCloses channel: any Channel, _ common: SharedServerState) {
+        let copy = channel.eventLoop.submit {
+            try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+                fcntl($0, F_DUPFD_CLOEXEC, 0)
+            }
+        }
+        common.shutdownState.socketOpened()
+        channel.closeFuture.and(copy).whenComplete { result in
+            queue.async {
+                if case .success((_, let socket?)) = result, socket >= 0 { respond(socket, common) }
+                common.shutdownState.socketClosed()
+            }
+        }
+    }
+
+    /// Closing a listener resets connections that their clients already consider established. A listener that is bound
+    /// to a nonexistent interface rejects new connections, but completes the pending ones. Requires Linux 5.7.
+    private static func rejectNewConnections(_ listener: CInt) -> Bool {
+        var interface = CInt.max
+        return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
+    }
+
+    private static func respond(_ listener: CInt, _ common: SharedServerState) {
+        if rejectNewConnections(listener) { usleep(handshakeMicroseconds) }
+        var clients: [CInt] = []
+        while true {
+            let client = accept(listener, nil, nil)
+            if client < 0 {
+                if errno == EINTR || errno == ECONNABORTED { continue }
+                break  // the socket is non-blocking, so the backlog is empty
+            }
+            _ = fcntl(client, F_SETFD, FD_CLOEXEC)
+            clients.append(client)
+        }
+        close(listener)
+        // With TLS, nothing can be sent before the handshake.
+        if common.security.certificates == nil {
+            let id = common.requestIDs.make()
+            let document = Problem.shuttingDown.document(requestID: id)
+            let bytes = common.bytes(of: document, requestID: id, isHead: false, ends: true)
+            let told = clients.filter { tell($0, Array(bytes.readableBytesView)) }
+            let deadline = NIODeadline.now() + timeout
+            for client in told { drain(client, until: deadline) }
+        }
+        for client in clients { close(client) }
+    }
+
+    private static func tell(_ client: CInt, _ bytes: [UInt8]) -> Bool {
+        send(client, bytes, bytes.count, noSignal | CInt(MSG_DONTWAIT)) == bytes.count
+            && shutdown(client, CInt(SHUT_WR)) == 0
+    }
+
+    /// Closing a socket with unread input resets the connection, which can discard the response.
+    private static func drain(_ client: CInt, until deadline: NIODeadline) {
+        var buffer = [UInt8](repeating: 0, count: 64 << 10)
+        var input = pollfd(fd: client, events: Int16(POLLIN), revents: 0)
+        repeat {
+            let milliseconds = max(0, (deadline - NIODeadline.now()).nanoseconds / 1_000_000)
+            guard poll(&input, 1, CInt(milliseconds)) > 0, recv(client, &buffer, buffer.count, 0) > 0 else { return }
+        } while NIODeadline.now() < deadline
+    }
+}

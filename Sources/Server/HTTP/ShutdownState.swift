@@ -1,0 +1,29 @@
+internal import Synchronization
+
+/// Tracks whether a server is about to close. Every response then closes its connection, so that clients have no open
+/// connections left when the server closes.
+final class ShutdownState: Sendable {
+    private let isBegun = Atomic<Bool>(false)
+    private let sockets = Atomic(0)
+
+    var isShuttingDown: Bool { isBegun.load(ordering: .relaxed) }
+
+    func begin() { isBegun.store(true, ordering: .relaxed) }
+
+    var openSockets: Int { sockets.load(ordering: .relaxed) }
+
+    func socketOpened() { sockets.add(1, ordering: .relaxed) }
+
+    func socketClosed() { sockets.subtract(1, ordering: .relaxed) }
+
+    /// Hummingbird does not wait for connections that arrived at the last moment, and exiting would reset them. Waits
+    /// for up to 5 s, even if the task is cancelled: a node that restarts within its process binds the same port next.
+    func awaitSockets() async {
+        await Task {
+            let deadline = ContinuousClock.now + .seconds(5)
+            while sockets.load(ordering: .relaxed) > 0, ContinuousClock.now < deadline {
+                do { try await Task.sleep(for: .milliseconds(5)) } catch { return }
+            }
+        }.value
+    }
+}

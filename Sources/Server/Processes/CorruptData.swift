@@ -1,0 +1,16 @@
+import KVProtocols
+
+/// The data that a node starts with is corrupt: part of it was changed, truncated or lost.
+struct CorruptData: Error {
+    let error: StorageError
+
+    /// Runs a step of a node's startup.
+    /// - Throws: `CorruptData` in place of a `.damaged` storage error; any other error from `step`.
+    static func naming<Result>(_ step: () async throws -> Result) async throws -> Result {
+        do {
+            return try await step()
+        } catch let error as StorageError where error.code == .damaged {
+            throw CorruptData(error: error)
+        }
+    }
+}

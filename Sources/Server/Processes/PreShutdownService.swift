@@ -1,0 +1,36 @@
+import Glibc
+import Logging
+import ServiceLifecycle
+import UnixSignals
+
+/// Waits until graceful shutdown begins, and then does the work that needs all other services to be running.
+struct PreShutdownService: Service {
+    let work: @Sendable () async -> Void
+
+    func run() async throws {
+        do { try await gracefulShutdown() } catch is CancellationError { return }
+        await work()
+    }
+}
+
+/// A second signal makes the process exit without a clean shutdown. The next start recovers the acknowledged writes
+/// from the journal.
+enum SecondSignal {
+    /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
+    /// process group, and `kv up` signals the process too.
+    private static let sameStop = Duration.milliseconds(250)
+
+    /// Exits the process on the second signal. Returns when the task is cancelled.
+    static func watch(_ logger: Logger) async {
+        var first: ContinuousClock.Instant?
+        for await signal in await UnixSignalsSequence(trapping: .sigterm, .sigint) {
+            guard let first else {
+                first = .now
+                continue
+            }
+            guard ContinuousClock.now - first >= sameStop else { continue }
+            logger.warning("second signal received, exiting immediately", metadata: ["signal": "\(signal)"])
+            _exit(128 + signal.rawValue)
+        }
+    }
+}

@@ -1,0 +1,184 @@
+public import FoundationEssentials
+import Glibc
+import KVEssentials
+import KVProtocols
+import KVSystem
+import NIOSSL
+
+/// Creates the directory that holds a cluster's certificates and tokens, using `openssl` for the certificates.
+///
+/// `ca.crt` and `ca.key` are the CA, `NAME.crt` and `NAME.key` belong to each process, `tokens.json` is a `TokenFile`,
+/// and `admin.token` holds the first token.
+public struct SecurityDirectory: Sendable {
+    /// A process that has a certificate.
+    public struct Member: Sendable {
+        public let name: String
+        /// The host names and addresses at which it can be reached.
+        public let hosts: [String]
+
+        public init(name: String, hosts: some Sequence<String>) {
+            self.name = name
+            self.hosts = Array(Set(hosts)).sorted()
+        }
+    }
+
+    private static let authorityDays = 3_650
+    private static let memberDays = 730
+    package static let certificateLifetime = TimeInterval(memberDays * 24 * 3_600)
+    /// Certificates that expire within this time are renewed, and processes warn about them.
+    public static let renewalTime: TimeInterval = 30 * 24 * 3_600
+    /// New certificates are backdated by this much, for machines whose clocks are behind this one's.
+    private static let backdatingSeconds = 3_600
+
+    public let path: String
+
+    public init(path: String) { self.path = path }
+
+    private var openssl: OpenSSL { OpenSSL(directory: path) }
+
+    public var tokens: String { "\(path)/tokens.json" }
+
+    public func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(path)/\(name)") }
+
+    /// Creates the directory, accessible only to its owner.
+    public func create() throws(SecurityError) {
+        do {
+            try FileManager.default.createDirectory(
+                atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        } catch {
+            throw SecurityError(path: path, "cannot be created: \(error.reason)")
+        }
+    }
+
+    /// Writes a file that only its owner may read.
+    public func write(_ text: String, to name: String) throws(SecurityError) {
+        let file = "\(path)/\(name)"
+        do {
+            try SecretFile.write(Data(text.utf8), to: file)
+        } catch {
+            throw SecurityError(path: file, "cannot be written: \(error)")
+        }
+    }
+
+    /// Creates the cluster's CA, unless it exists.
+    public func makeAuthority(cluster: String) throws(SecurityError) {
+        guard !has("ca.crt") else { return }
+        try makeAuthority(cluster: cluster, file: "ca")
+    }
+
+    /// When the CA that signs new certificates expires. It is the first one in `ca.crt`.
+    package func authorityEnd() throws(SecurityError) -> Date {
+        ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
+    }
+
+    /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. After an interruption, call it again.
+    package func addAuthority(cluster: String) throws(SecurityError) {
+        let old = try read("ca.crt")
+        defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
+        try makeAuthority(cluster: cluster, file: "ca.new")
+        try write(read("ca.new.key"), to: "ca.key")
+        try write(read("ca.new.crt") + old, to: "ca.crt")
+    }
+
+    /// Keeps only the first CA in `ca.crt`.
+    /// - Throws: if that CA has not signed the certificate of one of the processes.
+    package func removeOldAuthorities(members: [String]) throws(SecurityError) {
+        defer { remove("ca.new.crt") }
+        try openssl.require(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
+        for name in members where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
+            throw SecurityError(
+                path: "\(path)/\(name).crt",
+                "is not a valid certificate of the new CA; run `kv security init --renew` and copy the new files first")
+        }
+        try write(read("ca.new.crt"), to: "ca.crt")
+    }
+
+    /// The subject is unique, because TLS libraries look up the CAs of a bundle by subject.
+    private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
+        let order = OpenSSL.Order(
+            subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
+            extensions: [
+                "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
+            ],
+            validity: validity(days: Self.authorityDays))
+        try openssl.issue(order, as: file, isSelfSigned: true)
+        try SecretFile.restrict("\(path)/\(file).key")
+    }
+
+    /// - Parameter renewing: whether to replace a certificate that is not yet due for renewal.
+    /// - Returns: whether a certificate was created.
+    public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
+        let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
+        if !renewing, has(certificate), has(key), try isGood(certificate) { return false }
+        guard has("ca.key") else {
+            throw SecurityError(
+                path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
+        }
+        let names = member.hosts.map { SecurityDirectory.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
+        let order = OpenSSL.Order(
+            subject: ["CN = \(member.name)"],
+            extensions: [
+                "basicConstraints = critical, CA:FALSE", "keyUsage = critical, digitalSignature",
+                "extendedKeyUsage = serverAuth, clientAuth", "authorityKeyIdentifier = keyid",
+                "subjectAltName = URI:" + ([ClusterCertificates.identity(member.name)] + names).joined(separator: ", "),
+            ], validity: validity(days: Self.memberDays, replacing: certificate))
+        // A renewed key keeps the permissions that its server relies on.
+        let isNewKey = !has(key)
+        try openssl.issue(order, as: member.name, isSelfSigned: false)
+        if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
+        return true
+    }
+
+    /// Limits backdating when a certificate is replaced. A cluster rejects a certificate that starts before the one
+    /// with which its node joined, and that one might not have been backdated. See `Credential.standing`.
+    private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
+        let now = Int(Date().timeIntervalSince1970)
+        // If the file is missing or corrupt, there is no previous start date to respect.
+        let previous: Int =
+            file.flatMap { try? ClusterCertificates.certificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
+        // A start that is far in the future came from a wrong clock, and no process has loaded that certificate.
+        let earliest: Int = previous <= now + Self.backdatingSeconds ? min(previous + 1, now) : 0
+        return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
+    }
+
+    /// The member's host names and addresses for which its certificate is not valid.
+    package func missingHosts(of member: Member) throws(SecurityError) -> [String] {
+        let chain: [NIOSSLCertificate] = try ClusterCertificates.certificates("\(path)/\(member.name).crt")
+        return member.hosts.filter { !CertifiedHosts(chain[0]).contains($0) }
+    }
+
+    package func read(_ name: String) throws(SecurityError) -> String {
+        let file = "\(path)/\(name)"
+        try SecretFile.inspect(file)
+        do {
+            return try String(contentsOfFile: file, encoding: .utf8)
+        } catch {
+            throw SecurityError(path: file, "cannot be read: \(error.reason)")
+        }
+    }
+
+    /// Issues the certificate of an invited node. Its hosts are kept in `NAME.hosts` for renewals.
+    package func invite(_ member: Member) throws(SecurityError) {
+        _ = try makeCertificate(member, renewing: true)
+        try write(member.hosts.map { $0 + "\n" }.joined(), to: "\(member.name).hosts")
+    }
+
+    package func invitedMembers() throws -> [Member] {
+        try FileManager.default.contentsOfDirectory(atPath: path).filter { $0.hasSuffix(".hosts") }.sorted().map {
+            Member(
+                name: String($0.dropLast(".hosts".count)), hosts: try read($0).split(separator: "\n").map(String.init))
+        }
+    }
+
+    private func isGood(_ certificate: String) throws(SecurityError) -> Bool {
+        let seconds = Int(SecurityDirectory.renewalTime)
+        return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
+    }
+
+    private static func isAddress(_ host: String) -> Bool {
+        host.contains(":") || host.allSatisfy { $0.isWholeNumber || $0 == "." }
+    }
+
+    /// Files left by a failed attempt are overwritten by the next.
+    private func remove(_ name: String) { unlink("\(path)/\(name)") }
+}

@@ -1,0 +1,100 @@
+import KVClient
+import KVDocuments
+import KVProtocols
+
+/// Keeps an import from corrupting a Redis database, or from writing keys that its clients cannot see.
+///
+/// Redis values that are stored as a single record can be added to an existing database. Once the input has records
+/// that refer to each other, the rest of their database is held back for `RedisDatabaseImport`.
+struct RedisImportGuard: ImportSource {
+    /// A database in the cluster.
+    private struct Stored {
+        var root: [UInt8]?
+        var hasPages: Bool = false
+    }
+
+    /// An input with more hash tags than this belongs to an application, and a request for each tag would slow the
+    /// import down.
+    private static let maximumInspections: Int = 1_000
+
+    private(set) var source: ExportReader
+    private let databases: RedisDatabases
+    private let report: ImportReport
+    private let overwrites: Bool
+    private var stored: [String: Stored] = [:]
+    private var held: [String: RedisDatabaseImport] = [:]
+
+    init(_ source: ExportReader, _ reader: KeyReader, _ report: ImportReport, overwrites: Bool) {
+        self.report = report
+        self.source = source
+        databases = RedisDatabases(reader: reader)
+        self.overwrites = overwrites
+    }
+
+    /// The databases that were held back. They are complete once `next` has returned `nil`.
+    var deferred: [RedisDatabaseImport] { held.sorted { $0.key < $1.key }.map(\.value) }
+
+    mutating func next() async throws -> ImportItem? {
+        while let item = try source.next() {
+            guard case .entry(let entry, let warning) = item, let name = RedisRecordName(entry.key.bytes),
+                name.space != nil || InternalRecordFilter.hides(entry.key.description, value: entry.value)
+            else { return item }
+            // A deduplication record is useful only to the listener that created it.
+            if name.section == .deduplication { continue }
+            if name.section == .scripts { return item }
+            guard held[name.database] == nil, try await isIndependent(entry, name) else {
+                let database: RedisDatabaseImport = held[name.database] ?? RedisDatabaseImport(name.database)
+                held[name.database] = database
+                if let warning { report.warn(ImportReport.quoted(entry.key.bytes), warning) }
+                try database.add(entry, named: name)
+                continue
+            }
+            guard name.space != nil, let obstacle = try await obstacle(to: entry, name) else { return item }
+            return .failure("\(ImportReport.quoted(entry.key.bytes)): \(obstacle)")
+        }
+        return nil
+    }
+
+    private mutating func isIndependent(_ entry: ImportEntry, _ name: RedisRecordName) async throws -> Bool {
+        switch name.section {
+        case .root: try await inspect(name.database).root == entry.value
+        case nil: RedisRecordValue.tree(ofHead: entry.value) == nil
+        default: false
+        }
+    }
+
+    private mutating func obstacle(to entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
+        let database: Stored = try await inspect(name.database)
+        if database.root != nil, !RedisRecordValue.isVisible(name, root: database.root) {
+            return "Redis clients would not see it, because FLUSHDB or FLUSHALL has changed the prefixes of the "
+                + "database. Import from a redis:// URL, or run `kv del --prefix '\(name.database)'` first"
+        }
+        guard overwrites, database.hasPages else { return nil }
+        let value: [UInt8]? = try await retrying { [databases] in
+            try await databases.reader.get(entry.key.description)?.bytes
+        }
+        guard value.flatMap(RedisRecordValue.tree) != nil else { return nil }
+        return "it would replace a large Redis collection without freeing its pages. Delete that with `kv del` first"
+    }
+
+    private mutating func inspect(_ database: String) async throws -> Stored {
+        if let known = stored[database] { return known }
+        guard stored.count < Self.maximumInspections else { return Stored() }
+        let found: Stored = try await retrying { [databases, overwrites] in
+            do {
+                return Stored(
+                    root: try await databases.root(of: database),
+                    hasPages: overwrites ? try await databases.hasPages(database) : false)
+            } catch let failure as CommandFailure where failure.status == 403 {
+                // A token for a narrower prefix cannot see whether the hash tag belongs to a database.
+                return Stored()
+            }
+        }
+        stored[database] = found
+        return found
+    }
+
+    private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+        try await Retry(for: .seconds(30)).run(explanation: { $0 }, body)
+    }
+}

@@ -1,0 +1,93 @@
+import Glibc
+import KVServer
+import KVSystem
+import Logging
+import Synchronization
+
+/// Keeps one process of a cluster running: starts it, restarts it after a failure, stops it.
+struct ProcessSupervisor: Sendable {
+    /// The time that a process has to stop before it is killed.
+    static let stopTimeout = Duration.seconds(20)
+
+    /// One process: its display name, its arguments and its log file.
+    struct Member: Hashable {
+        var name: String
+        var arguments: [String]
+        var logPath: String
+    }
+
+    let member: Member
+    let executable: String
+    /// Whether the process is restarted after a failure.
+    let restarts: Bool
+    /// Whether the cluster has ever been healthy. Until then, a process that cannot run fails the whole command,
+    /// because the configuration is most likely wrong.
+    let wasHealthy: @Sendable () -> Bool
+    /// Prints a line about the process, or from it, to the terminal.
+    let show: @Sendable (String) -> Void
+    /// Receives the ID of each new process, and `nil` when it has exited.
+    var note: @Sendable (pid_t?) -> Void = { _ in }
+
+    /// Keeps the process running until cancelled, and then returns once it has stopped.
+    /// - Parameter mayStop: returns when the process may be stopped.
+    /// - Throws: `CommandFailure` if its log cannot be written, or if it fails before the cluster has been healthy.
+    func run(mayStop: @escaping @Sendable () async -> Void) async throws(CommandFailure) {
+        let log = Mutex(try LogFile(path: member.logPath))
+        var backOff = BackOff()
+        while !Task.isCancelled {
+            let begun = ContinuousClock.now
+            let failureReason: String
+            do throws(CommandFailure) {
+                let child = try ChildProcess(executable: executable, arguments: member.arguments) { [self] line in
+                    log.locked { $0.append(line) }
+                    if let level = LogLine.level(of: line), level < .warning { return }
+                    // `ClusterWatcher` prints the controller's events.
+                    if wasHealthy(), line.contains("kv.event") { return }
+                    show(String(line))
+                }
+                note(child.processID)
+                let ending = await wait(for: child, mayStop)
+                note(nil)
+                if Task.isCancelled { return showStop(ending) }
+                guard wasHealthy() else {
+                    throw CommandFailure(.error, "\(member.name) could not start: it \(ending)")
+                }
+                failureReason = "\(ending)"
+            } catch {
+                // Once the cluster has been healthy, an error in one process does not stop the rest. The error may be
+                // temporary: resources may become available, or the binary may be in the middle of being replaced.
+                guard wasHealthy() else { throw error }
+                failureReason = error.message
+            }
+            guard restarts else { return show("\(failureReason); not restarting (--no-restart)") }
+            let delay = backOff.delay(afterRunning: ContinuousClock.now - begun)
+            show("\(failureReason); restarting in \(delay.milliseconds) ms")
+            do { try await Task.sleep(for: delay) } catch { return }
+        }
+    }
+
+    private func showStop(_ ending: ChildProcess.Termination) {
+        // A process that is still starting has nothing to shut down, so the signal simply terminates it.
+        guard ending != .status(0), ending != .signal(SIGTERM) else { return }
+        show("did not stop cleanly: it \(ending)")
+    }
+
+    private func wait(
+        for child: ChildProcess, _ mayStop: @escaping @Sendable () async -> Void
+    ) async -> ChildProcess.Termination {
+        let killing = Mutex<Task<Void, Never>?>(nil)
+        let ending = await withTaskCancellationHandler {
+            await child.ending
+        } onCancel: {
+            let task = Task {
+                await mayStop()
+                child.stop()
+                do { try await Task.sleep(for: ProcessSupervisor.stopTimeout) } catch { return }
+                child.destroy()
+            }
+            killing.locked { $0 = task }
+        }
+        killing.locked { $0?.cancel() }
+        return ending
+    }
+}

@@ -1,0 +1,85 @@
+import KVProtocols
+import KVTestSupport
+import KVTransport
+import NIOCore
+import NIOPosix
+import Testing
+
+/// Peers are found although name lookups are slow, fail or resolve to another address.
+@Suite(.timeLimit(.minutes(1))) struct PeerResolverTests {
+    @Test func `a name that hangs holds up nobody else and is looked up once`() async throws {
+        try await withGroup { group in
+            let names = TestNames(["gone": .hangs, "two": .at("127.0.0.1")])
+            let first = TestNode(1, names: names, group: group)
+            let second = TestNode(2, group: group)
+            let ports = (try await first.network.start(), try await second.network.start())
+            second.network.update(peers: [first.address(port: ports.0)])
+            let gone = (3...9).map { number in
+                PeerAddress(node: NodeID(number), name: "gone\(number)", host: "gone", port: 9, incarnation: 1, boot: 1)
+            }
+            first.network.update(peers: gone)
+            try await eventually { names.count("gone") == 1 }
+            first.network.update(peers: gone + [second.address("two", port: ports.1)])
+            await first.log.connections(to: 2)
+            #expect(names.count("gone") == 1)
+            names["gone"] = .unknown
+            await first.network.shutdown()
+            await second.network.shutdown()
+        }
+    }
+
+    @Test(arguments: [TestNames.Entry.unknown, .hangs])
+    func `a peer is found where it was while its name can't be looked up`(_ trouble: TestNames.Entry) async throws {
+        try await withGroup { group in
+            let names = TestNames(["two": .at("127.0.0.1")])
+            let first = TestNode(1, names: names, group: group)
+            let second = TestNode(2, group: group)
+            let ports = (try await first.network.start(), try await second.network.start())
+            second.network.update(peers: [first.address(port: ports.0)])
+            first.network.update(peers: [second.address("two", port: ports.1)])
+            await first.log.connections(to: 2)
+            names["two"] = trouble
+            await second.network.shutdown()
+            await first.log.disconnections(from: 2)
+            let again = TestNode(2, boot: 2, port: ports.1, group: group)
+            again.network.update(peers: [first.address(port: ports.0)])
+            _ = try await again.network.start()
+            await first.log.connections(2, to: 2)
+            names["two"] = .unknown
+            await first.network.shutdown()
+            await again.network.shutdown()
+        }
+    }
+
+    @Test func `a peer whose name was never found is answered where it comes from`() async throws {
+        try await withGroup { group in
+            let names = TestNames([:])
+            let first = TestNode(1, names: names, group: group)
+            let second = TestNode(2, group: group)
+            let ports = (try await first.network.start(), try await second.network.start())
+            first.network.update(peers: [second.address("two", port: ports.1)])
+            try await eventually { first.network.troubles.first?.kind == .unresolved }
+            second.network.update(peers: [first.address(port: ports.0)])
+            await first.log.connections(to: 2)
+            #expect(first.network.troubles.isEmpty)
+            await first.network.shutdown()
+            await second.network.shutdown()
+        }
+    }
+
+    @Test func `a name that has moved is followed`() async throws {
+        try await withGroup { group in
+            let names = TestNames(["two": .at("127.0.0.2")])
+            let first = TestNode(1, names: names, group: group)
+            let second = TestNode(2, group: group)
+            let port = try await second.network.start()
+            _ = try await first.network.start()
+            first.network.update(peers: [second.address("two", port: port)])
+            try await eventually { first.network.troubles.first?.kind == .unreachable }
+            names["two"] = .at("127.0.0.1")
+            await second.log.rejected("not in this node's cluster map")
+            await first.network.shutdown()
+            await second.network.shutdown()
+        }
+    }
+}
