@@ -190,7 +190,7 @@ no-warnings: dependencies ## Rebuild this package's modules and fail on any warn
 .PHONY: lint
 lint: python-dependencies ## Check formatting, Python types and module rules
 	swift format lint --strict --recursive --parallel $(SOURCES)
-	.ci/check-rooms
+	.ci/check-modules
 	.ci/check-comments
 	.ci/check-doc-names
 	.ci/check-python

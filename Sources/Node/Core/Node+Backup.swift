@@ -1,7 +1,7 @@
 public import KVProtocols
 public import KVReplication
 import KVSystem
-import KVTransport
+import KVPeers
 
 extension Node: BackupSource {
     private static let backupPageBytes = 3 << 20

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 extension Node {

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVSystem
-import KVTransport
+import KVPeers
 import Synchronization
 
 /// Graceful shutdown of one node while the cluster keeps serving: see `Shutdown`.

@@ -1,17 +1,17 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// The consequences of missing links: the health reasons that operators see, and whether this node can serve at all.
 extension Node {
     /// One reason for each link that has been missing for longer than a node takes to start.
     func linkReasons(_ report: CoreReport) -> [HealthReason] {
-        let lasting = network.troubles.filter(\.isLasting)
+        let lasting = network.failures.filter(\.isLasting)
         guard !lasting.isEmpty else { return [] }
-        var reasons = lasting.prefix(Self.maximumListedLinks).map { trouble in
-            switch trouble.kind {
-            case .unresolved, .unreachable: "no link to \(trouble.peer): \(trouble.cause)"
+        var reasons = lasting.prefix(Self.maximumListedLinks).map { failure in
+            switch failure.kind {
+            case .unresolved, .unreachable: "no link to \(failure.peer): \(failure.cause)"
             case .noInbound:
-                "\(trouble.peer.name) has not connected to this node: allow its traffic to \(settings.peerAddress)"
+                "\(failure.peer.name) has not connected to this node: allow its traffic to \(settings.peerAddress)"
             }
         }
         if lasting.count > Self.maximumListedLinks {
@@ -32,20 +32,20 @@ extension Node {
     /// nodes would wait forever for each other to become ready.
     func isCutOff(_ report: CoreReport) -> Bool {
         guard report.connected.isEmpty, report.leading.isEmpty else { return false }
-        let troubles = network.troubles
-        guard !troubles.isEmpty, troubles.allSatisfy(\.isLasting) else { return false }
-        return troubles.contains { trouble in
-            switch trouble.kind {
+        let failures = network.failures
+        guard !failures.isEmpty, failures.allSatisfy(\.isLasting) else { return false }
+        return failures.contains { failure in
+            switch failure.kind {
             case .unresolved: false
             case .unreachable: true
-            case .noInbound: network.missedBy.contains(trouble.peer.node)
+            case .noInbound: network.missedBy.contains(failure.peer.node)
             }
         }
     }
 
     /// Reports to the controller which peers this node cannot reach.
     func noteLinks(in heartbeat: inout Heartbeat) {
-        let missed = network.troubles.filter { $0.kind != .noInbound }
+        let missed = network.failures.filter { $0.kind != .noInbound }
         heartbeat.unreachable = missed.map(\.peer.node)
         let unnamed = missed.filter { $0.kind == .unresolved }.map(\.peer.node)
         heartbeat.unnamed = unnamed.isEmpty ? nil : unnamed

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVSystem
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// Pages of keys over all partitions, requested from the partitions' leaders and merged.
 extension Node {

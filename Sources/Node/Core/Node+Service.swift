@@ -1,7 +1,7 @@
 public import KVProtocols
 import KVStorage
 public import KVReplication
-import KVTransport
+import KVPeers
 import Synchronization
 
 extension Node: NodeService {

@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 import KVStorage
 
 extension Node {

@@ -1,7 +1,7 @@
 import Dispatch
 package import KVProtocols
 import KVSystem
-import KVTransport
+import KVPeers
 import Synchronization
 
 extension Node {
@@ -30,10 +30,10 @@ final class SystemAccess: SystemPartition {
 
     private let core: CoreLoop
     private let board: SystemStatusBoard
-    private let network: PeerNetwork
+    private let network: any PeerTransport
     private let addresses = Mutex(PeerAddressBook())
 
-    init(core: CoreLoop, board: SystemStatusBoard, network: PeerNetwork) {
+    init(core: CoreLoop, board: SystemStatusBoard, network: any PeerTransport) {
         self.core = core
         self.board = board
         self.network = network

@@ -1,7 +1,7 @@
 public import KVProtocols
 import KVReplication
 public import KVStorage
-public import KVTransport
+public import KVPeers
 public import Logging
 public import NIOCore
 import Synchronization
@@ -15,7 +15,7 @@ import Synchronization
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
-    let network: PeerNetwork
+    let network: any PeerTransport
     let controller: any ControllerLink
     let stopNotice: StopNoticeLink
     let logger: Logger
@@ -45,7 +45,7 @@ public final class Node: Sendable {
     public init(
         settings: NodeSettings, directory: DataDirectory, backend: any StorageBackend,
         storageSettings: NodeStorage.Settings, controller: any ControllerLink, loop: any EventLoop, logger: Logger,
-        makeNetwork: (NodeIdentity, @escaping @Sendable (PeerEvent) -> Void) throws -> PeerNetwork
+        makeNetwork: (NodeIdentity, @escaping @Sendable (PeerEvent) -> Void) throws -> any PeerTransport
     ) throws {
         let core = CoreLoop(loop: loop)
         let storage = try NodeStorage(

@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import KVProtocols
 
 /// The tag is followed by nothing (`query`), a mark (`reached`), or a flag and an optional mark (`remembered`). A mark

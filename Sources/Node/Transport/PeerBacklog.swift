@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import NIOCore
 
 /// The small messages that a busy link cannot send yet. Flows are served round-robin, so a burst in one partition does

@@ -1,3 +1,4 @@
+public import KVPeers
 public import NIOCore
 
 /// The format of frames between nodes: length u32 (of the rest), kind u8, content. Numbers are little-endian. A frame

@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
@@ -13,15 +14,15 @@ final class PeerDirectory: Sendable {
     var connected: [NodeID] { reported.locked { $0.sorted() } }
     var counters: PeerCounters { metrics.locked { $0 } }
 
-    var troubles: [PeerLinkFailure] { missing.locked { $0.values.sorted { $0.peer.node < $1.peer.node } } }
+    var failures: [PeerLinkFailure] { missing.locked { $0.values.sorted { $0.peer.node < $1.peer.node } } }
 
     var missedBy: [NodeID] {
         get { missedByNodes.locked { $0 } }
         set { missedByNodes.locked { $0 = newValue } }
     }
 
-    func setTrouble(_ trouble: PeerLinkFailure?, of node: NodeID) {
-        missing.locked { $0[node] = trouble }
+    func setFailure(_ failure: PeerLinkFailure?, of node: NodeID) {
+        missing.locked { $0[node] = failure }
     }
 
     func outbox(of node: NodeID) -> PeerOutbox? {

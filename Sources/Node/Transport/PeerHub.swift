@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import KVProtocols
 internal import KVSecurity
 internal import Logging
@@ -83,7 +84,7 @@ final class PeerHub: @unchecked Sendable {
         disconnect(link)
         links[link.address.node] = nil
         directory.setOutbox(nil, of: link.address.node)
-        directory.setTrouble(nil, of: link.address.node)
+        directory.setFailure(nil, of: link.address.node)
         link.redial?.cancel()
         link.dialling = nil
     }

@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 

@@ -1,3 +1,4 @@
+public import KVPeers
 internal import Glibc
 public import KVProtocols
 public import KVSecurity
@@ -12,7 +13,7 @@ public import NIOCore
 /// duplicated.
 ///
 /// `shutdown` must be called before the last reference is released.
-public final class PeerNetwork: PeerLinks, Sendable {
+public final class PeerNetwork: PeerTransport {
     private let hub: PeerHub
     private let directory = PeerDirectory()
     private let host: String
@@ -106,7 +107,7 @@ public final class PeerNetwork: PeerLinks, Sendable {
     public var connected: [NodeID] { directory.connected }
 
     /// The peers without a link and the reasons, sorted by node ID. Empty until `start`.
-    public var troubles: [PeerLinkFailure] { directory.troubles }
+    public var failures: [PeerLinkFailure] { directory.failures }
 
     /// Records which live peers cannot reach this node's peer address, although they can resolve its name. Only the
     /// controller has this information.

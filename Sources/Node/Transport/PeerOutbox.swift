@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import KVSystem
 internal import Synchronization
 

@@ -6,6 +6,7 @@ import NIOCore
 
 @testable import KVSnapshot
 @testable import KVTransport
+import KVPeers
 
 private let chosen = ProcessInfo.processInfo.environment["FUZZ_DECODER"] ?? ""
 

@@ -2,6 +2,7 @@ import KVProtocols
 import KVReplication
 import KVTestSupport
 import KVTransport
+import KVPeers
 import NIOCore
 
 @testable import KVNode

@@ -3,6 +3,7 @@ import KVReplication
 
 @testable import KVSimulator
 @testable import KVTransport
+import KVPeers
 
 /// The listening processes and the partitions between their hosts.
 final class Network {

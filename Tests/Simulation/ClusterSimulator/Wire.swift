@@ -1,4 +1,5 @@
 @testable import KVTransport
+import KVPeers
 
 /// A connection's limited bandwidth. It drains the transport's real outbox as `PeerConnection` does, alternating
 /// between a frame of small messages and a piece of a large one.

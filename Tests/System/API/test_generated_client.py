@@ -14,7 +14,7 @@ import unittest
 from harness.cluster import Cluster
 from harness.program import ROOT, executable
 
-DOCUMENT = pathlib.Path(ROOT, "Sources/Server/HTTP/Assets/openapi.json")
+DOCUMENT = pathlib.Path(ROOT, "Sources/Network/HTTP/Assets/openapi.json")
 METHODS = ("get", "head", "put", "post", "delete")
 
 

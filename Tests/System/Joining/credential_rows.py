@@ -155,7 +155,7 @@ PEER_MESSAGES = [
 
 def served_routes():
     """Maps each operation to whether client ports serve it too."""
-    paths = json.loads((SOURCES / "Server/HTTP/Assets/openapi.json").read_text())["paths"]
+    paths = json.loads((SOURCES / "Network/HTTP/Assets/openapi.json").read_text())["paths"]
     routes = {
         f"{method.upper()} {path}": "controller" not in operation["tags"]
         for path, item in paths.items()

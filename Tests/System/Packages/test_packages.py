@@ -168,5 +168,5 @@ class PythonTests(PackageCase):
 
     def test_client_and_openapi_have_the_version_of_the_binary(self):
         client = run(sys.executable, "-B", "-c", "import kvstore; print(kvstore.__version__)", cwd=ROOT / CLIENT)
-        api = json.loads((ROOT / "Sources/Server/HTTP/Assets/openapi.json").read_text())["info"]["version"]
+        api = json.loads((ROOT / "Sources/Network/HTTP/Assets/openapi.json").read_text())["info"]["version"]
         self.assertEqual((client, api), (self.version, self.version))

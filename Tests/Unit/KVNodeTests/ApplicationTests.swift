@@ -2,7 +2,7 @@ import Dispatch
 import KVProtocols
 import KVReplication
 import KVSystem
-import KVTransport
+import KVPeers
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 import Testing
 
 @testable import KVNode

@@ -4,7 +4,7 @@ import KVDocuments
 import KVProtocols
 import KVReplication
 import KVTestSupport
-import KVTransport
+import KVPeers
 import Logging
 import Testing
 

@@ -3,7 +3,7 @@ import KVFileBackend
 import KVProtocols
 import KVReplication
 import KVTestSupport
-import KVTransport
+import KVPeers
 import Logging
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 import Testing
 
 @testable import KVNode

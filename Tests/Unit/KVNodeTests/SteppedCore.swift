@@ -4,7 +4,7 @@ import KVProtocols
 import KVReplication
 import KVSystem
 import KVTestSupport
-import KVTransport
+import KVPeers
 import Logging
 import Synchronization
 

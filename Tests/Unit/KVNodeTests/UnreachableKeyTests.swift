@@ -2,7 +2,7 @@ import KVMemoryBackend
 import KVProtocols
 import KVReplication
 import KVTestSupport
-import KVTransport
+import KVPeers
 import Logging
 import Synchronization
 import Testing

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVSystem
-import KVTransport
+import KVPeers
 import Synchronization
 
 @testable import KVNode

@@ -2,6 +2,7 @@ import KVProtocols
 import KVReplication
 
 @testable import KVTransport
+import KVPeers
 
 func confirm(_ round: UInt64) -> PeerMessage {
     .machine(PartitionID(1), Header(epoch: 1, ballot: .zero, purgeEpoch: 0), .confirm(round: round))

@@ -5,6 +5,7 @@ import NIOCore
 import Testing
 
 @testable import KVTransport
+@testable import KVPeers
 
 /// Links between nodes that have certificates.
 @Suite struct EncryptionTests {

@@ -5,6 +5,7 @@ import NIOCore
 import Testing
 
 @testable import KVTransport
+import KVPeers
 
 /// Checks that the frames that released versions sent to their peers are read, and written again byte for byte. See
 /// `Tests/Releases/README.md`.

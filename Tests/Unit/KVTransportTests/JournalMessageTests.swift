@@ -1,5 +1,6 @@
 import KVProtocols
 import KVTransport
+import KVPeers
 import NIOCore
 import NIOPosix
 import Testing

@@ -2,6 +2,7 @@ import NIOCore
 import Testing
 
 @testable import KVTransport
+import KVPeers
 
 @Suite struct KeepAliveTests {
     /// Both sides of a connection, with the default settings and a tick every 50 ms. Side 0 has dialed.

@@ -6,6 +6,7 @@ import NIOPosix
 import Testing
 
 @testable import KVTransport
+import KVPeers
 
 /// Large messages arrive whole, and small messages do not wait for them.
 @Suite(.timeLimit(.minutes(1))) struct LargeMessageTests {

@@ -3,6 +3,7 @@ import KVReplication
 import Testing
 
 @testable import KVTransport
+import KVPeers
 
 /// The order in which a link sends messages when it cannot keep up.
 @Suite struct OutboxTests {

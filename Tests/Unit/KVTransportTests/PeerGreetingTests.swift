@@ -1,6 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVTransport
+import KVPeers
 import NIOCore
 import NIOPosix
 import Testing

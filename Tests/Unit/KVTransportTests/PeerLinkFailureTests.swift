@@ -1,6 +1,7 @@
 import KVProtocols
 import KVTestSupport
 import KVTransport
+import KVPeers
 import NIOCore
 import NIOPosix
 import Testing
@@ -19,17 +20,17 @@ import Testing
             let first = TestNode(1, settings: Self.settings, logs: logs, group: group)
             let second = TestNode(2, group: group)
             let port = try await first.network.start()
-            #expect(first.network.troubles.isEmpty)
+            #expect(first.network.failures.isEmpty)
             first.network.update(peers: [TestNode.unreachable(2)])
-            try await eventually { first.network.troubles.first?.isLasting == true }
-            let trouble = try #require(first.network.troubles.first)
+            try await eventually { first.network.failures.first?.isLasting == true }
+            let trouble = try #require(first.network.failures.first)
             #expect(trouble.kind == .unreachable && trouble.cause == "connection refused")
             #expect("\(trouble.peer)" == "node2 at 127.0.0.1:1")
             let secondPort = try await second.network.start()
             second.network.update(peers: [first.address(port: port)])
             first.network.update(peers: [second.address(port: secondPort)])
             await first.log.connections(to: 2)
-            #expect(first.network.troubles.isEmpty)
+            #expect(first.network.failures.isEmpty)
             try await eventually { logs.lines.contains { $0.hasPrefix("notice peer reconnected") } }
             #expect(logs.lines.count { $0.hasPrefix("warning peer unreachable") } == 1)
             await first.network.shutdown()
@@ -46,9 +47,9 @@ import Testing
             let port = try await second.network.start()
             second.network.update(peers: [TestNode.unreachable(1)])
             first.network.update(peers: [second.address(port: port)])
-            try await eventually { first.network.troubles.first?.kind == .noInbound }
-            try await eventually { second.network.troubles.first?.isLasting == true }
-            #expect(second.network.troubles.first?.kind == .unreachable)
+            try await eventually { first.network.failures.first?.kind == .noInbound }
+            try await eventually { second.network.failures.first?.isLasting == true }
+            #expect(second.network.failures.first?.kind == .unreachable)
             await first.network.shutdown()
             await second.network.shutdown()
         }

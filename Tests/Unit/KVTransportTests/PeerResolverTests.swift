@@ -1,6 +1,7 @@
 import KVProtocols
 import KVTestSupport
 import KVTransport
+import KVPeers
 import NIOCore
 import NIOPosix
 import Testing
@@ -58,10 +59,10 @@ import Testing
             let second = TestNode(2, group: group)
             let ports = (try await first.network.start(), try await second.network.start())
             first.network.update(peers: [second.address("two", port: ports.1)])
-            try await eventually { first.network.troubles.first?.kind == .unresolved }
+            try await eventually { first.network.failures.first?.kind == .unresolved }
             second.network.update(peers: [first.address(port: ports.0)])
             await first.log.connections(to: 2)
-            #expect(first.network.troubles.isEmpty)
+            #expect(first.network.failures.isEmpty)
             await first.network.shutdown()
             await second.network.shutdown()
         }
@@ -75,7 +76,7 @@ import Testing
             let port = try await second.network.start()
             _ = try await first.network.start()
             first.network.update(peers: [second.address("two", port: port)])
-            try await eventually { first.network.troubles.first?.kind == .unreachable }
+            try await eventually { first.network.failures.first?.kind == .unreachable }
             names["two"] = .at("127.0.0.1")
             await second.log.rejected("not in this node's cluster map")
             await first.network.shutdown()

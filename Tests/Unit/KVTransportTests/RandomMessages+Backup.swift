@@ -1,6 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVTransport
+import KVPeers
 
 extension RandomMessages {
     mutating func backupMessages() -> [PeerMessage] {

@@ -1,6 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVTransport
+import KVPeers
 
 /// Messages of every case with random content.
 struct RandomMessages {

@@ -4,6 +4,7 @@ import NIOCore
 import Synchronization
 
 @testable import KVTransport
+import KVPeers
 
 /// Host names whose addresses a test decides. A lookup that hangs completes once the test changes the name's entry.
 final class TestNames: Sendable {

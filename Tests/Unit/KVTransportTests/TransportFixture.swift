@@ -2,6 +2,7 @@ import KVProtocols
 import KVReplication
 import KVSecurity
 @testable import KVTransport
+import KVPeers
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// Carries application requests to the leaders of their partitions. It makes one attempt, because only the application
 /// knows whether a request can be repeated.

@@ -1,7 +1,7 @@
 package import KVProtocols
 package import KVReplication
 import KVSystem
-import KVTransport
+import KVPeers
 
 /// Sends requests to the application of any partition. Thread-safe.
 package protocol ApplicationGateway: Sendable {
@@ -52,7 +52,7 @@ extension Node: ApplicationGateway {
         if isCutOff(report) { return true }
         guard let map = report.map else { return Clocks.monotonicMilliseconds() >= createdAt + Self.joinMilliseconds }
         let membership = map.partitions[Int(key.partition(of: settings.partitions).rawValue)]
-        let missing = network.troubles.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
+        let missing = network.failures.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
         return !membership.isWriteQuorum(
             membership.everyone.filter { !missing.contains($0) }, policy: map.unsizedPolicy)
     }

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVProtocols
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// This node's identity, cluster map and recovery fence. They come from the controller and are stored with the data.

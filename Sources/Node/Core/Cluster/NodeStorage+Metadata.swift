@@ -2,7 +2,7 @@ import FoundationEssentials
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 extension NodeStorage {
     /// Loads the node's metadata and commits a higher boot counter, which must be durable before any peer sees it.

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 /// The commands that the rest of the node sends to the core.
 enum CoreCommand: Sendable {

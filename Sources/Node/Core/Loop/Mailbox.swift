@@ -1,6 +1,6 @@
 import KVStorage
 import KVSystem
-import KVTransport
+import KVPeers
 import Synchronization
 
 /// The core's command queue: any thread adds commands, and the core takes them all as one batch.

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// The single-threaded core of a node. It passes each command to the parts that own the affected state, and orders

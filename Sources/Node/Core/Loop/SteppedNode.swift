@@ -1,7 +1,7 @@
 package import KVProtocols
 package import KVReplication
 package import KVStorage
-package import KVTransport
+package import KVPeers
 import Logging
 
 /// A node's core and storage without threads, sockets or a controller: nothing happens outside of `step`.

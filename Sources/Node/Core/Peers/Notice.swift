@@ -1,5 +1,5 @@
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// A node's announcement of its own state to its peers. Each notice is sent as an unsolicited reply, so that releases
 /// of every cluster level can decode it, and those that do not know its meaning drop it.

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 /// Requests between nodes on behalf of clients: forwarded operations, listings, watches and replica reads.
 final class PeerRequests {

@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// Tracks which peers are connected or stopping, and queues the messages that are sent to them at the end of the turn.
 final class Peers {

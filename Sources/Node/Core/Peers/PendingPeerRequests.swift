@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// Requests to other nodes that are awaiting a reply.
 struct PendingPeerRequests {

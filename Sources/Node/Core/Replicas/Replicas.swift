@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// Creates and steps the state machines of this node's partitions, and delivers their messages.

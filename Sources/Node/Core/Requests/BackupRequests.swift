@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 /// Serves backup and restore requests for the partitions that this node leads.
 final class BackupRequests {

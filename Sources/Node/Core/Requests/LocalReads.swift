@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// Reads that bypass the machines: listings, and this replica's own record of a key.

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 /// Admits operations, carries out the router's decisions and delivers the outcomes.
 final class OperationRunner {

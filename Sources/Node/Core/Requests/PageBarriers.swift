@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// Holds a leader's pages until a barrier in each partition shows that everything they saw is committed. Pages that
 /// were scanned with no message or write in between saw the same state, so they share their barriers.

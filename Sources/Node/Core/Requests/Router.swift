@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// The facts that routing depends on.
 protocol RoutingView {

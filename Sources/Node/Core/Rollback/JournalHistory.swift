@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// The most recent starts of a data directory, which show whether a journal position is part of its history.
 ///

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVProtocols
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// Remembers the journal position that each peer announced last: one mark for each node in the cluster map.

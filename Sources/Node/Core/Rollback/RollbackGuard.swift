@@ -1,6 +1,6 @@
 import KVProtocols
 import KVStorage
-import KVTransport
+import KVPeers
 import Logging
 
 /// Detects, without a controller, that this node's data directory was restored from an older copy.

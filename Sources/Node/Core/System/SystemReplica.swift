@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import KVTransport
+import KVPeers
 
 /// Runs the state machine of the system partition. It bypasses the limits for clients and the disk reserve, because an
 /// overloaded or full cluster needs its controller most.

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// A long poll on a leader, which collects changes until it is ready to respond.
 final class PendingWatchPoll {

@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// Runs the `WatchHub` within the core's turns, and sends its polls.
 final class WatchDriver: WatchRoutes {

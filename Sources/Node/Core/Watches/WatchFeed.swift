@@ -1,5 +1,5 @@
 import KVProtocols
-import KVTransport
+import KVPeers
 
 /// Follows the changes of one scope with one poll for each leader, for any number of watchers. It never waits for them.
 final class WatchFeed {

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// A node's watchers and the feeds that they share. It has no I/O and no clock: each turn returns the polls to send and
 /// the deliveries to make.

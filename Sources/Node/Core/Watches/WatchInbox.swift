@@ -1,5 +1,5 @@
 import KVSystem
-import KVTransport
+import KVPeers
 import NIOCore
 import Synchronization
 

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// One request for changes to a leader.
 struct WatchPoll: Sendable {

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// The polls that are waiting on a leader for changes. Each gets one response, and its sender then polls again from the
 /// new position, so a slow watcher uses no memory here.

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVReplication
-import KVTransport
+import KVPeers
 
 /// One watch: its undelivered changes, and the partitions in which its position differs from its feed's.
 ///

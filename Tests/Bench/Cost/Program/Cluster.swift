@@ -4,6 +4,7 @@ import KVProtocols
 import KVRedisExecutor
 import KVStorage
 import KVTransport
+import KVPeers
 import NIOCore
 import Synchronization
 

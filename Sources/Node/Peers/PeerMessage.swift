@@ -108,33 +108,3 @@ public enum ReplicaReply: Hashable, Sendable {
     case missing(isLeader: Bool)
     case corruptRecord(isLeader: Bool)
 }
-
-/// Events on the links, in order for each peer. Delivered on a transport thread, which must not be blocked.
-public enum PeerEvent: Sendable {
-    /// Messages can be sent to this peer.
-    case connected(NodeID)
-    /// The connection to or from this peer closed or timed out. Messages that have had no reply may be lost.
-    case disconnected(NodeID)
-    case received(from: NodeID, [PeerMessage])
-    /// A peer was rejected. The reason is for the log and the node's status.
-    case rejected(String)
-}
-
-/// The links to other nodes, as seen by the node's core. A simulator replaces the sockets.
-public protocol PeerLinks: Sendable {
-    /// Queues messages, in order, without waiting. They are dropped if there is no connection or its queue is full,
-    /// because every sender resends messages that get no reply.
-    func send(_ messages: [PeerMessage], to node: NodeID)
-
-    /// Whether a queue to the peer is at least half full. The other half is reserved for replication.
-    func isCongested(_ node: NodeID) -> Bool
-
-    /// Sets the mark that a peer is sent if its handshake is rejected for a low boot counter. Without it, the peer
-    /// would not learn of its rollback, and could vote with nodes that are unaware of it.
-    func remember(_ mark: JournalMark)
-}
-
-extension PeerLinks {
-    public func isCongested(_ node: NodeID) -> Bool { false }
-    public func remember(_ mark: JournalMark) {}
-}

@@ -37,7 +37,7 @@ public struct PeerAddress: Hashable, Sendable {
     }
 
     /// Whether the holder of this certificate may connect as this peer.
-    func admits(_ credential: Credential) -> Bool {
+    package func admits(_ credential: Credential) -> Bool {
         var info = NodeInfo(id: node, name: name, address: "", peerAddress: "", incarnation: incarnation, boot: boot)
         info.certifiedSince = certifiedSince
         return credential.standing(among: [info]).permits(.participate)

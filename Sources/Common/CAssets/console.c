@@ -4,166 +4,166 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char index_html[] = {
-#embed "../Controller/WebUI/Assets/index.html"
+#embed "../../Controller/WebUI/Assets/index.html"
 };
 static const unsigned char advice_js[] = {
-#embed "../Controller/WebUI/Assets/advice.js"
+#embed "../../Controller/WebUI/Assets/advice.js"
 };
 static const unsigned char alarm_js[] = {
-#embed "../Controller/WebUI/Assets/alarm.js"
+#embed "../../Controller/WebUI/Assets/alarm.js"
 };
 static const unsigned char api_js[] = {
-#embed "../Controller/WebUI/Assets/api.js"
+#embed "../../Controller/WebUI/Assets/api.js"
 };
 static const unsigned char backends_js[] = {
-#embed "../Controller/WebUI/Assets/backends.js"
+#embed "../../Controller/WebUI/Assets/backends.js"
 };
 static const unsigned char base_css[] = {
-#embed "../Controller/WebUI/Assets/base.css"
+#embed "../../Controller/WebUI/Assets/base.css"
 };
 static const unsigned char cells_js[] = {
-#embed "../Controller/WebUI/Assets/cells.js"
+#embed "../../Controller/WebUI/Assets/cells.js"
 };
 static const unsigned char change_js[] = {
-#embed "../Controller/WebUI/Assets/change.js"
+#embed "../../Controller/WebUI/Assets/change.js"
 };
 static const unsigned char chart_js[] = {
-#embed "../Controller/WebUI/Assets/chart.js"
+#embed "../../Controller/WebUI/Assets/chart.js"
 };
 static const unsigned char cluster_css[] = {
-#embed "../Controller/WebUI/Assets/cluster.css"
+#embed "../../Controller/WebUI/Assets/cluster.css"
 };
 static const unsigned char compare_js[] = {
-#embed "../Controller/WebUI/Assets/compare.js"
+#embed "../../Controller/WebUI/Assets/compare.js"
 };
 static const unsigned char conflict_js[] = {
-#embed "../Controller/WebUI/Assets/conflict.js"
+#embed "../../Controller/WebUI/Assets/conflict.js"
 };
 static const unsigned char connection_js[] = {
-#embed "../Controller/WebUI/Assets/connection.js"
+#embed "../../Controller/WebUI/Assets/connection.js"
 };
 static const unsigned char conversions_js[] = {
-#embed "../Controller/WebUI/Assets/conversions.js"
+#embed "../../Controller/WebUI/Assets/conversions.js"
 };
 static const unsigned char crumbs_js[] = {
-#embed "../Controller/WebUI/Assets/crumbs.js"
+#embed "../../Controller/WebUI/Assets/crumbs.js"
 };
 static const unsigned char databases_js[] = {
-#embed "../Controller/WebUI/Assets/databases.js"
+#embed "../../Controller/WebUI/Assets/databases.js"
 };
 static const unsigned char details_css[] = {
-#embed "../Controller/WebUI/Assets/details.css"
+#embed "../../Controller/WebUI/Assets/details.css"
 };
 static const unsigned char dialog_js[] = {
-#embed "../Controller/WebUI/Assets/dialog.js"
+#embed "../../Controller/WebUI/Assets/dialog.js"
 };
 static const unsigned char dom_js[] = {
-#embed "../Controller/WebUI/Assets/dom.js"
+#embed "../../Controller/WebUI/Assets/dom.js"
 };
 static const unsigned char drain_js[] = {
-#embed "../Controller/WebUI/Assets/drain.js"
+#embed "../../Controller/WebUI/Assets/drain.js"
 };
 static const unsigned char events_js[] = {
-#embed "../Controller/WebUI/Assets/events.js"
+#embed "../../Controller/WebUI/Assets/events.js"
 };
 static const unsigned char format_js[] = {
-#embed "../Controller/WebUI/Assets/format.js"
+#embed "../../Controller/WebUI/Assets/format.js"
 };
 static const unsigned char history_js[] = {
-#embed "../Controller/WebUI/Assets/history.js"
+#embed "../../Controller/WebUI/Assets/history.js"
 };
 static const unsigned char icon_svg[] = {
-#embed "../Controller/WebUI/Assets/icon.svg"
+#embed "../../Controller/WebUI/Assets/icon.svg"
 };
 static const unsigned char incidents_js[] = {
-#embed "../Controller/WebUI/Assets/incidents.js"
+#embed "../../Controller/WebUI/Assets/incidents.js"
 };
 static const unsigned char internals_js[] = {
-#embed "../Controller/WebUI/Assets/internals.js"
+#embed "../../Controller/WebUI/Assets/internals.js"
 };
 static const unsigned char key_js[] = {
-#embed "../Controller/WebUI/Assets/key.js"
+#embed "../../Controller/WebUI/Assets/key.js"
 };
 static const unsigned char keys_js[] = {
-#embed "../Controller/WebUI/Assets/keys.js"
+#embed "../../Controller/WebUI/Assets/keys.js"
 };
 static const unsigned char keystate_js[] = {
-#embed "../Controller/WebUI/Assets/keystate.js"
+#embed "../../Controller/WebUI/Assets/keystate.js"
 };
 static const unsigned char lines_js[] = {
-#embed "../Controller/WebUI/Assets/lines.js"
+#embed "../../Controller/WebUI/Assets/lines.js"
 };
 static const unsigned char listing_js[] = {
-#embed "../Controller/WebUI/Assets/listing.js"
+#embed "../../Controller/WebUI/Assets/listing.js"
 };
 static const unsigned char live_js[] = {
-#embed "../Controller/WebUI/Assets/live.js"
+#embed "../../Controller/WebUI/Assets/live.js"
 };
 static const unsigned char local_js[] = {
-#embed "../Controller/WebUI/Assets/local.js"
+#embed "../../Controller/WebUI/Assets/local.js"
 };
 static const unsigned char main_js[] = {
-#embed "../Controller/WebUI/Assets/main.js"
+#embed "../../Controller/WebUI/Assets/main.js"
 };
 static const unsigned char matrix_js[] = {
-#embed "../Controller/WebUI/Assets/matrix.js"
+#embed "../../Controller/WebUI/Assets/matrix.js"
 };
 static const unsigned char members_js[] = {
-#embed "../Controller/WebUI/Assets/members.js"
+#embed "../../Controller/WebUI/Assets/members.js"
 };
 static const unsigned char node_js[] = {
-#embed "../Controller/WebUI/Assets/node.js"
+#embed "../../Controller/WebUI/Assets/node.js"
 };
 static const unsigned char nodes_js[] = {
-#embed "../Controller/WebUI/Assets/nodes.js"
+#embed "../../Controller/WebUI/Assets/nodes.js"
 };
 static const unsigned char notice_js[] = {
-#embed "../Controller/WebUI/Assets/notice.js"
+#embed "../../Controller/WebUI/Assets/notice.js"
 };
 static const unsigned char overview_js[] = {
-#embed "../Controller/WebUI/Assets/overview.js"
+#embed "../../Controller/WebUI/Assets/overview.js"
 };
 static const unsigned char prefixdelete_js[] = {
-#embed "../Controller/WebUI/Assets/prefixdelete.js"
+#embed "../../Controller/WebUI/Assets/prefixdelete.js"
 };
 static const unsigned char quick_js[] = {
-#embed "../Controller/WebUI/Assets/quick.js"
+#embed "../../Controller/WebUI/Assets/quick.js"
 };
 static const unsigned char record_js[] = {
-#embed "../Controller/WebUI/Assets/record.js"
+#embed "../../Controller/WebUI/Assets/record.js"
 };
 static const unsigned char redis_js[] = {
-#embed "../Controller/WebUI/Assets/redis.js"
+#embed "../../Controller/WebUI/Assets/redis.js"
 };
 static const unsigned char route_js[] = {
-#embed "../Controller/WebUI/Assets/route.js"
+#embed "../../Controller/WebUI/Assets/route.js"
 };
 static const unsigned char search_js[] = {
-#embed "../Controller/WebUI/Assets/search.js"
+#embed "../../Controller/WebUI/Assets/search.js"
 };
 static const unsigned char selector_js[] = {
-#embed "../Controller/WebUI/Assets/selector.js"
+#embed "../../Controller/WebUI/Assets/selector.js"
 };
 static const unsigned char sentence_js[] = {
-#embed "../Controller/WebUI/Assets/sentence.js"
+#embed "../../Controller/WebUI/Assets/sentence.js"
 };
 static const unsigned char sse_js[] = {
-#embed "../Controller/WebUI/Assets/sse.js"
+#embed "../../Controller/WebUI/Assets/sse.js"
 };
 static const unsigned char text_js[] = {
-#embed "../Controller/WebUI/Assets/text.js"
+#embed "../../Controller/WebUI/Assets/text.js"
 };
 static const unsigned char trace_js[] = {
-#embed "../Controller/WebUI/Assets/trace.js"
+#embed "../../Controller/WebUI/Assets/trace.js"
 };
 static const unsigned char unsaved_js[] = {
-#embed "../Controller/WebUI/Assets/unsaved.js"
+#embed "../../Controller/WebUI/Assets/unsaved.js"
 };
 static const unsigned char value_js[] = {
-#embed "../Controller/WebUI/Assets/value.js"
+#embed "../../Controller/WebUI/Assets/value.js"
 };
 static const unsigned char windows_js[] = {
-#embed "../Controller/WebUI/Assets/windows.js"
+#embed "../../Controller/WebUI/Assets/windows.js"
 };
 
 #define ASSET(stem, extension) {#stem "." #extension, stem##_##extension, sizeof stem##_##extension}

@@ -4,10 +4,10 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char openapi[] = {
-#embed "../Server/HTTP/Assets/openapi.json"
+#embed "../../Network/HTTP/Assets/openapi.json"
 };
 static const unsigned char schema[] = {
-#embed "../KVProtocols/Configuration/Assets/cluster.schema.json"
+#embed "../Configuration/Assets/cluster.schema.json"
 };
 
 kv_asset kv_openapi_document(void) { return (kv_asset){"openapi.json", openapi, sizeof openapi}; }

@@ -1,3 +1,4 @@
+internal import KVPeers
 internal import Glibc
 internal import KVProtocols
 internal import Logging
@@ -14,7 +15,7 @@ extension PeerHub {
             link.presentSince = since
             if link.missingSince != nil {
                 link.missingSince = nil
-                directory.setTrouble(nil, of: node)
+                directory.setFailure(nil, of: node)
             }
             // A link that fails repeatedly is reported once.
             if link.isLogged, now - since >= TimeAmount(settings.linkTimeout) {
@@ -26,20 +27,20 @@ extension PeerHub {
         link.presentSince = nil
         let since = link.missingSince ?? now
         link.missingSince = since
-        let trouble = trouble(of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout))
-        directory.setTrouble(trouble, of: node)
-        guard trouble.isLasting, !link.isLogged else { return }
+        let failure = linkFailure(of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout))
+        directory.setFailure(failure, of: node)
+        guard failure.isLasting, !link.isLogged else { return }
         link.isLogged = true
         var metadata = metadata(link)
-        metadata["kv.error"] = "\(trouble.cause)"
+        metadata["kv.error"] = "\(failure.cause)"
         // The address has worked and the machine responds, so the process has exited. The controller reports that.
         if link.lastReached != nil,
-            trouble.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
+            failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {
             return logger.notice("peer is down", metadata: metadata)
         }
         logger.warning(
-            trouble.kind == .noInbound
+            failure.kind == .noInbound
                 ? "no inbound connection from peer: allow it to connect to this node's peer address"
                 : "peer unreachable: if it is running, allow nodes to connect to each other's peer addresses",
             metadata: metadata)
@@ -49,7 +50,7 @@ extension PeerHub {
         ["kv.peer": "\(link.address.name)", "kv.address": "\(link.address.place)"]
     }
 
-    private func trouble(of link: PeerLink, isLasting: Bool) -> PeerLinkFailure {
+    private func linkFailure(of link: PeerLink, isLasting: Bool) -> PeerLinkFailure {
         if link.outgoing?.isEstablished == true {
             return PeerLinkFailure(
                 peer: link.address, kind: .noInbound, cause: "the peer has not connected to this node",

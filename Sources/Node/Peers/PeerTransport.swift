@@ -1,0 +1,33 @@
+public import KVProtocols
+
+/// The links of a running node, with their lifecycle and their state. `PeerNetwork` implements it over TCP and TLS, so
+/// that the node's core depends on neither. Any thread may call it, and only `start` and `shutdown` wait.
+public protocol PeerTransport: PeerLinks {
+    /// Listens and begins to dial. Set the peers first.
+    /// - Returns: the port.
+    /// - Throws: if it cannot listen.
+    func start() async throws -> Int
+
+    /// Closes all links. No events follow.
+    func shutdown() async
+
+    /// Replaces the list of peers, which may include the node itself.
+    func update(peers: [PeerAddress])
+
+    /// Applies the cluster level to new connections.
+    func update(level: Int)
+
+    /// Redials every peer under a new identity.
+    func update(identity: NodeIdentity)
+
+    /// Sets `missedBy`.
+    func update(missedBy nodes: [NodeID])
+
+    /// The live peers that cannot reach this node's peer address, according to the controller.
+    var missedBy: [NodeID] { get }
+
+    /// The peers without a link and the reasons, sorted by node ID.
+    var failures: [PeerLinkFailure] { get }
+
+    var counters: PeerCounters { get }
+}
