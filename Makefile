@@ -188,10 +188,11 @@ no-warnings: dependencies ## Rebuild this package's modules and fail on any warn
 	.ci/build-without-warnings
 
 .PHONY: lint
-lint: python-dependencies ## Check formatting, Python types and module rules
+lint: python-dependencies ## Check formatting, Python types, module rules and vocabulary
 	swift format lint --strict --recursive --parallel $(SOURCES)
 	.ci/check-modules
 	.ci/check-comments
+	.ci/check-words
 	.ci/check-doc-names
 	.ci/check-python
 

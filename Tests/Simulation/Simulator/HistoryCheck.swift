@@ -48,6 +48,6 @@ extension Call: CustomStringConvertible {
     public var description: String {
         let end = returned.map { "\($0 / 1_000)" } ?? "…"
         return
-            "#\(id) \(invoked / 1_000)–\(end) \(TraceFormat.text(operation)): \(outcome.map(TraceFormat.text) ?? "no answer")"
+            "#\(id) \(invoked / 1_000)–\(end) \(TraceFormat.text(operation)): \(outcome.map(TraceFormat.text) ?? "no response")"
     }
 }

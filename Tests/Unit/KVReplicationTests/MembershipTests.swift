@@ -57,7 +57,7 @@ import Testing
         #expect(recentQuestions == 0, "nor has it changed anything")
     }
 
-    @Test func aMemberThatJoinsAnewForgetsWhatItHeld() {
+    @Test func aMemberThatJoinsAgainForgetsWhatItHeld() {
         let script = Script(nodes: 4)
         script.elect()
         script.ask(.put(x, "old"))

@@ -61,7 +61,7 @@ import Testing
 
     /// Keys that are rewritten after they were sent are not covered by the member's confirmation, and must reach it
     /// nevertheless.
-    @Test func aCopyThatIsOutdatedBeforeItIsConfirmedIsSentAnew() {
+    @Test func aCopyThatIsOutdatedBeforeItIsConfirmedIsSentAgain() {
         var settings = MachineSettings()
         settings.recentChanges = 0
         let script = Script(settings: settings)
