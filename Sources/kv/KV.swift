@@ -79,7 +79,7 @@ struct KV: AsyncParsableCommand {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.printError(hint) }
-            // The parser quotes arguments without escaping them.
+            // ArgumentParser quotes arguments in its messages without escaping them.
             let message: String = command.flatMap { Invocation.message(for: error, in: $0) } ?? fullMessage(for: error)
             Output.note(RawArguments.hidingPasswords(in: message))
             exit(withError: ExitCode.validationFailure)

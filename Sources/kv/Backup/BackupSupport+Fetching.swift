@@ -3,7 +3,8 @@ import KVProtocols
 import KVSnapshot
 
 extension BackupSupport {
-    /// `nil` if the cluster runs an older release, or its upgrade is not finished.
+    /// Fetches the cluster's backup capabilities. Returns `nil` if the cluster runs an older release, or its upgrade is
+    /// not finished.
     static func fetch(from client: CommandClient) async throws -> BackupSupport? {
         try await Retry(for: .seconds(30)).run {
             "the cluster is unavailable: \($0); run `kv status` for details"

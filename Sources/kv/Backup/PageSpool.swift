@@ -2,9 +2,11 @@ import KVEssentials
 import KVProtocols
 import KVSnapshot
 
-/// Holds the pages of one partition until it is complete: the first 32 MiB in memory, and the rest in a temporary file.
+/// Buffers the pages of one partition until its scan is complete: the first 32 MiB in memory, and the rest in a
+/// temporary file.
 ///
-/// A pipe cannot take back the pages of a scan that has to restart, and a slow pipe must not delay the scan.
+/// Pages that were written to a pipe cannot be retracted if the scan has to restart, and a slow pipe must not delay the
+/// scan.
 final class PageSpool {
     private static let memoryLimit = 32 << 20
 

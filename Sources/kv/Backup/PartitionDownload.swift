@@ -1,7 +1,7 @@
 import KVClient
 import KVSnapshot
 
-/// Fetches point-in-time copies of partitions, and restarts a partition whose scan was lost.
+/// Fetches point-in-time copies of partitions. If a scan is interrupted, it starts that partition over.
 struct PartitionDownload {
     private static let maximumAttempts = 20
 
@@ -10,11 +10,13 @@ struct PartitionDownload {
     let prefix: String?
     let temporaryDirectory: String
     let retry: Retry
-    /// A restore causes elections by raising the versions, so its restarts are routine.
+    /// Whether to print a message when a scan restarts. Restarts are routine during a restore, because raising the
+    /// versions causes elections.
     var reportsRestarts = true
 
+    /// Downloads one partition.
     /// - Parameter progress: receives the number of records that the current attempt has fetched.
-    /// - Returns: the pages, and the first component of the partition's current versions.
+    /// - Returns: the pages, and the ballot counter (the first component) of the partition's current versions.
     func fetch(_ partition: Int, progress: (UInt64) -> Void) async throws -> (pages: PageSpool, counter: UInt64?) {
         var cause = ""
         for _ in 0..<Self.maximumAttempts {
@@ -33,7 +35,7 @@ struct PartitionDownload {
                 + "or use a faster connection to the cluster")
     }
 
-    /// Returns the header of the page that ended the scan.
+    /// Runs one scan of the partition, and returns the header of its last page.
     private func scan(_ partition: Int, into spool: PageSpool, progress: (UInt64) -> Void) async throws
         -> BackupPage.Header
     {

@@ -7,7 +7,7 @@ struct SnapshotReport {
     let client: CommandClient
     let target: TargetOptions
 
-    /// A failure is only a warning, because it does not affect the snapshot or the restored keys.
+    /// Sends the report. A failure is only a warning, because it does not affect the snapshot or the restored keys.
     /// - Parameter details: the parameters of `POST /backup/report`.
     func send(_ action: String, outcome: AuditRecord.Outcome, _ details: [(String, String?)]) async {
         let path: String = target.query(
@@ -19,7 +19,8 @@ struct SnapshotReport {
         }
     }
 
-    /// `nil` for releases before 0.4.0. They lack the route, and reject a save's read-only token first.
+    /// Returns the warning for a failed report, or `nil` for releases before 0.4.0. Those releases lack the route, so
+    /// they return 404, or 403 for the read-only token of a save.
     static func warning(for error: CommandFailure, action: String) -> String? {
         if error.status == 404 || error.status == 403 && action == "save" { return nil }
         return "warning: cannot record this \(action) in the audit trail: \(error.message)"

@@ -4,7 +4,7 @@ import KVSecurity
 
 /// Copies a cluster's token hashes and revocations to and from a snapshot.
 ///
-/// Keys can be saved and restored while the controller is down, so a failure here never stops them.
+/// Keys can be saved and restored while the controller is down, so a failure to copy the tokens never blocks the keys.
 struct SnapshotTokens {
     /// How a restore treats the snapshot's tokens.
     enum Plan {
@@ -30,7 +30,8 @@ struct SnapshotTokens {
             return []
         }
 
-        /// - Returns: the problems.
+        /// Restores the tokens, if the plan is to do so.
+        /// - Returns: a message for each problem.
         func apply() async -> [String] {
             guard case .restore(let saved, let cluster, let changes) = self else { return preview() }
             do {
@@ -51,8 +52,8 @@ struct SnapshotTokens {
 
     init(_ target: TargetOptions) { self.target = target }
 
-    /// Returns `nil` without security or without an admin token. If the controller does not provide the tokens, prints
-    /// a warning and returns `nil`.
+    /// Fetches the cluster's tokens. Returns `nil` without security or without an admin token. If the controller does
+    /// not provide the tokens, prints a warning and returns `nil`.
     func fetch() async -> TokenLedger? {
         do {
             return try await isAdministrator() == true ? try await ClusterTokens(target).backup() : nil
@@ -62,7 +63,8 @@ struct SnapshotTokens {
         }
     }
 
-    /// - Parameter choice: `--tokens` or `--no-tokens`.
+    /// Decides how to treat the snapshot's tokens.
+    /// - Parameter choice: `true` for `--tokens`, `false` for `--no-tokens`, and `nil` for neither.
     /// - Throws: if `--tokens` cannot be honored.
     func plan(_ saved: TokenLedger?, choice: Bool?) async throws(CommandFailure) -> Plan {
         guard choice != false else { return .nothing }
@@ -105,7 +107,7 @@ struct SnapshotTokens {
             changes: changes.isEmpty ? "keep earlier revocations" : changes.joined(separator: "; "))
     }
 
-    /// `nil` in a cluster without security.
+    /// Whether `KV_TOKEN` is an admin token; `nil` in a cluster without security.
     private func isAdministrator() async throws -> Bool? {
         guard TargetOptions.variable("KV_TOKEN") != nil else { return nil }
         let grant: GrantDocument = try await target.client().document("/whoami", as: GrantDocument.self)

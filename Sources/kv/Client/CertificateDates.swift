@@ -8,10 +8,10 @@ import NIOSSL
 enum CertificateDates {
     private static let timeout: TimeAmount = .seconds(2)
 
-    /// The cause and the fix; `nil` if no certificate is known to have expired.
+    /// Returns a message with the cause and the fix, or `nil` if no certificate is known to have expired.
     /// - Parameter authority: the path of the CA certificates that the client trusts.
     static func problem(at url: String, authority: String?) async -> String? {
-        // These are only hints for an error that is reported anyway, so their own failures do not matter.
+        // The certificates only add detail to an error that is reported anyway, so failures to read them are ignored.
         let authorities: [NIOSSLCertificate] = authority.flatMap { try? NIOSSLCertificate.fromPEMFile($0) } ?? []
         let server: NIOSSLCertificate? = try? await certificate(at: url)
         return problem(
@@ -19,7 +19,7 @@ enum CertificateDates {
         )
     }
 
-    /// Times are in seconds since 1970.
+    /// Builds the message from the expiry times, which are in seconds since 1970.
     static func problem(serverExpiry: Int?, authorityExpiry: Int?, now: Int) -> String? {
         func date(_ time: Int) -> String { Date(timeIntervalSince1970: Double(time)).ISO8601Format() }
         if let authorityExpiry, authorityExpiry <= now {
@@ -32,7 +32,8 @@ enum CertificateDates {
             + "server"
     }
 
-    /// Rejects the handshake as soon as it has the certificate, so nothing is sent to a server that is not trusted.
+    /// Fetches the server's certificate. Aborts the handshake as soon as the certificate arrives, so nothing is sent to
+    /// a server that is not trusted.
     private static func certificate(at url: String) async throws -> NIOSSLCertificate? {
         guard let parts = URLComponents(string: url), let name = parts.host else { return nil }
         let host: String = name.trimming(where: "[]".contains)

@@ -8,9 +8,9 @@ import KVServer
 /// The cluster's endpoints, and the timeout.
 struct TargetOptions: ParsableArguments {
     static let standardURL = "http://127.0.0.1:8000"
-    /// The nodes of the built-in configuration.
+    /// The URLs of the nodes in the built-in configuration.
     static let standardNodes = (8001...8004).map { "http://127.0.0.1:\($0)" }
-    /// The control port of each of these nodes after `kv init --embedded-controller`.
+    /// Maps each of `standardNodes` to the URL of its control port after `kv init --embedded-controller`.
     static let standardControlPorts: [String: String] = Dictionary(
         uniqueKeysWithValues: standardNodes.enumerated().map { ($1, "http://127.0.0.1:\(8000 + 100 * $0)") })
     private static let maximumEndpoints = 64
@@ -30,7 +30,7 @@ struct TargetOptions: ParsableArguments {
             valueName: "duration"))
     var requestedTimeout: DurationArgument<Milliseconds>?
 
-    /// In milliseconds.
+    /// The request timeout in milliseconds.
     var timeout: Int { requestedTimeout?.milliseconds ?? 5_000 }
 
     func validate() throws {
@@ -60,7 +60,7 @@ struct TargetOptions: ParsableArguments {
         urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controller()]
     }
 
-    /// The client's timeout is slightly longer than the server's, because the server can report the outcome more
+    /// The client-side timeout. It is slightly longer than the server's, because the server can report the outcome more
     /// precisely.
     var clientTimeout: Duration { .milliseconds(timeout + 3_000) }
 
@@ -77,7 +77,8 @@ struct TargetOptions: ParsableArguments {
         CommandClient(endpoints, to: destination, areDefaults: urls == nil)
     }
 
-    /// An environment variable, unless it is empty. `ProcessInfo` would convert all of them on each call.
+    /// Returns an environment variable, or `nil` if it is unset or empty. Avoids `ProcessInfo`, which converts the
+    /// whole environment on each call.
     static func variable(_ name: String) -> String? {
         guard let value = getenv(name), value.pointee != 0 else { return nil }
         return String(cString: value)

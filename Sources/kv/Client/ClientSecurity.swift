@@ -6,8 +6,8 @@ import KVSecurity
 
 /// The credentials that commands use, and the CAs that they trust.
 enum ClientSecurity {
-    /// The credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, which other users of the
-    /// machine can see.
+    /// The transport with the credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, because
+    /// other users of the machine can see arguments.
     static let environment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
         // A secret from a file often ends with the file's newline.
         func value(_ name: String) -> String? {

@@ -9,15 +9,15 @@ import Synchronization
 /// from the user's machine.
 final class CommandClient: Sendable {
     private struct Selection: Sendable {
-        /// The position in `endpoints`.
+        /// The index in `endpoints`.
         var index: Int
-        /// That endpoint, or the controller that it reported.
+        /// The endpoint at `index`, or the controller that it reported.
         var server: Endpoint
     }
 
     private struct State {
         var selection: Selection?
-        /// Positions in `endpoints`, with the most recently failed last.
+        /// Indices into `endpoints`, with the most recently failed endpoint last.
         var order: [Int]
     }
 
@@ -28,7 +28,8 @@ final class CommandClient: Sendable {
 
     /// - Parameters:
     ///   - endpoints: at least one, in order of preference.
-    ///   - areDefaults: whether they are the default controller followed by its presumed nodes.
+    ///   - areDefaults: whether the endpoints are the default controller followed by the guessed addresses of its
+    ///     nodes.
     init(_ endpoints: [Endpoint], to destination: EndpointProbe.Destination, areDefaults: Bool = false) {
         self.endpoints = endpoints
         timeout = endpoints[0].timeout
@@ -62,7 +63,7 @@ final class CommandClient: Sendable {
         }
     }
 
-    /// - Returns: `nil` when the server has closed the stream.
+    /// Returns the next event, or `nil` when the server has closed the stream.
     func next(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
         do throws(TransportFailure) { return try await events.next() } catch {
             throw current.failure(error, isWrite: false)
@@ -106,7 +107,7 @@ final class CommandClient: Sendable {
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
         let known = state.locked { $0 }
         if let selection = known.selection { return selection }
-        // Reports an unusable entry now, rather than later when the endpoints before it are down.
+        // Report an invalid endpoint now, rather than later when the endpoints before it are down.
         for endpoint in endpoints { try endpoint.validate() }
         let selection: Selection = try await Race.first(
             of: known.order.filter { !failed.contains($0) },
@@ -122,8 +123,9 @@ final class CommandClient: Sendable {
         state.locked { state in state = State(order: state.order.filter { $0 != index } + [index]) }
     }
 
-    /// Each attempt gets the whole timeout, because cutting a write short would make its outcome unknown. To bound the
-    /// total, failover stops once the timeout has passed. A node without a quorum rejects a write before that.
+    /// Tries the endpoints one at a time. Each attempt gets the whole timeout, because cutting a write short would make
+    /// its outcome unknown. To bound the total time, failover stops once the timeout has passed. A node without a
+    /// quorum rejects a write before the timeout.
     private func oneAtATime<Value>(
         isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
     ) async throws(CommandFailure) -> Value {
@@ -146,7 +148,7 @@ final class CommandClient: Sendable {
         throw CommandFailure(combining: failures)
     }
 
-    /// A server can hang after its probe, so a slow read is also sent to the next endpoint.
+    /// Sends a hedged read. A server can hang after its probe, so a slow read is also sent to the next endpoint.
     private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerResponse {
         let first = try await select(excluding: [])
         let deadline = ContinuousClock.now + timeout
@@ -164,7 +166,7 @@ final class CommandClient: Sendable {
                 let response = try await endpoint.limited(to: deadline - .now).request(.get, target, headers: headers)
                 return .success((index, .success(response)))
             } catch {
-                // A definite response, such as an absent key, also wins the race.
+                // A permanent failure, such as an absent key, also wins the race.
                 return error.isTransient ? .failure(error) : .success((index, .failure(error)))
             }
         }

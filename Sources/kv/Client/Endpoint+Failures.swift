@@ -6,7 +6,7 @@ import KVSystem
 /// Converts failed responses to errors and exit codes for scripts.
 extension Endpoint {
     /// The error for a request that got no response.
-    /// - Parameter expiry: describes the expired certificate that made the handshake fail.
+    /// - Parameter expiry: describes the expired certificate, if one made the handshake fail.
     func failure(_ silence: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(silence.reason)"
         if silence.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
@@ -40,7 +40,7 @@ extension Endpoint {
         if problem.outcome == "unknown", isWrite { return CommandFailure(.outcomeUnknown, message, isTransient: true) }
         switch status {
         case 401: return CommandFailure(.error, "\(message) (set KV_TOKEN)")
-        // A 404 for an unknown path or node, or a node without a replica, does not show whether the key exists.
+        // Other 404s (an unknown path or node, or a node without a replica) do not show whether the key exists.
         case 404 where problem.code == "not_found": return CommandFailure(.notFound, message)
         case 412: return CommandFailure(.preconditionFailed, message)
         case 408, 421: return CommandFailure(.error, message, isTransient: true)

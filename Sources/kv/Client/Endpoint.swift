@@ -4,16 +4,17 @@ import KVDocuments
 
 /// One address of a cluster, as the user gave it: either a node, or the controller, which forwards key requests.
 ///
-/// It sends each request once, and to no other server. The server waits for a leader for as long as the request allows,
-/// and the nodes' own addresses may be unreachable from the user's machine.
+/// An endpoint sends each request once, and only to its own server. That server waits for a leader until the request's
+/// timeout, and the nodes' own addresses may be unreachable from the user's machine.
 struct Endpoint: Sendable {
     /// `http://host:port`, without a trailing slash; the original text if it is not a valid address.
     let url: String
     private(set) var timeout: Duration
-    /// Set for a discovered address, so that another cluster rejects the requests.
+    /// The expected cluster ID. It is set for a discovered address, so that a server of another cluster rejects the
+    /// requests.
     var clusterID: String?
     private let address: Result<ServerAddress, CommandFailure>
-    /// If this holds an error, the first request reports it.
+    /// The transport, or the error from creating it, which the first request reports.
     private let transport: Result<Transport, CommandFailure>
 
     init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
@@ -47,6 +48,7 @@ struct Endpoint: Sendable {
     /// Checks the address and the credentials without sending anything.
     func validate() throws(CommandFailure) { _ = try connections() }
 
+    /// Returns the validated address and transport.
     /// - Throws: `CommandFailure` if the address or an environment variable is invalid, or a token would be sent
     ///   without TLS.
     private func connections() throws(CommandFailure) -> (ServerAddress, Transport) {

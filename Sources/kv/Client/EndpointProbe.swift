@@ -6,17 +6,20 @@ struct EndpointProbe: Sendable {
     enum Destination: Hashable, Sendable {
         case anyServer
         case controller
-        /// This node, or the controller, which forwards requests to it.
+        /// The named node, or the controller, which forwards requests to that node.
         case node(String)
     }
 
-    /// A node that is not ready is a last resort: it can still serve local reads and report its problem.
+    /// How long the probe of a node that is not ready is delayed, so that other nodes win. Such a node is a last
+    /// resort: it can still serve local reads and report its problem.
     private static let notReadyDelay = Duration.seconds(1)
 
     let destination: Destination
-    /// With one endpoint there is nothing to choose, so a probe is sent only if it could change the result.
+    /// Whether there is more than one endpoint. With a single endpoint, a probe is sent only if it could change the
+    /// result.
     let hasAlternatives: Bool
-    /// Set if the user gave no endpoints. Any other endpoint is then a guess, and must be a node of this controller.
+    /// The default controller's URL, if the user gave no endpoints. Any other endpoint is then a guess, and must be a
+    /// node of this controller.
     let defaultController: String?
 
     func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
@@ -59,7 +62,8 @@ struct EndpointProbe: Sendable {
         return endpoint
     }
 
-    /// With an embedded controller, each node reports its own control port.
+    /// Whether the endpoint is a node of the default cluster with an embedded controller, where each node reports its
+    /// own control port as the controller.
     private func isInDefaultEmbeddedCluster(
         _ endpoint: Endpoint, _ identity: ServerHealth
     ) async throws(CommandFailure) -> Bool {

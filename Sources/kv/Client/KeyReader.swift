@@ -21,7 +21,7 @@ struct KeyReader: Sendable {
 
     static func key(of cursor: String) -> [UInt8]? { Base64.decodeURLSafe(Array(cursor.utf8)) }
 
-    /// `nil` if the key does not exist.
+    /// Reads a key. Returns `nil` if it does not exist.
     func get(_ key: String) async throws -> EntryDocument? {
         do {
             let response: ServerResponse = try await client.request(

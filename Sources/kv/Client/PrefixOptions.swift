@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// `--prefix`, for the commands that have no other argument and so also accept the prefix without the flag.
+/// `--prefix`, for the commands that have no other argument, and therefore also accept the prefix without the flag.
 struct PrefixOptions: ParsableArguments {
     @Option(name: .customLong("prefix"), help: ArgumentHelp("Include only keys with this prefix.", valueName: "prefix"))
     var named: String?

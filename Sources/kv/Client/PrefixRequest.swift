@@ -1,6 +1,6 @@
 import KVClient
 
-/// Counts or deletes the keys with a prefix, in as many requests as that takes.
+/// Counts or deletes the keys with a prefix, in as many requests as needed.
 struct PrefixRequest {
     let reader: KeyReader
     let prefix: String?
@@ -9,13 +9,15 @@ struct PrefixRequest {
         try await run(.get, "/count", range.parameters, deletes: false)
     }
 
-    /// - Parameter start: keys up to this one are kept.
+    /// Deletes the keys, and returns their number.
+    /// - Parameter start: keys up to and including this one are kept.
     func delete(all: Bool, dryRun: Bool, after start: String? = nil) async throws(CommandFailure) -> Int {
         try await run(
             .delete, "/keys", [("all", String(all)), ("dry_run", String(dryRun))], deletes: !dryRun, after: start)
     }
 
-    /// Uses `.outcomeUnknown`, because the other exit codes guarantee that nothing was written.
+    /// The error for a delete that stopped partway. Its code is `.outcomeUnknown`, because the other exit codes
+    /// guarantee that nothing was written.
     static func stopped(after total: Int, by failure: CommandFailure) -> CommandFailure {
         CommandFailure(
             .outcomeUnknown,

@@ -1,5 +1,5 @@
-/// Tries candidates in order and returns the first success. The next attempt starts when one fails or is slow, and slow
-/// attempts keep running. Attempts can therefore overlap, so they must not write.
+/// Hedges requests: tries candidates in order and returns the first success. The next attempt starts when the previous
+/// one fails or is slow, and slow attempts keep running. Attempts can therefore overlap, so they must not write.
 enum Race {
     private enum Event<Value: Sendable>: Sendable {
         case succeeded(Value)
@@ -50,7 +50,7 @@ enum Race {
         }.get()
     }
 
-    /// Returns early when another attempt has won the race.
+    /// Sleeps, and returns early when another attempt has won the race.
     static func pause(_ duration: Duration) async {
         do { try await Task.sleep(for: duration) } catch { return }
     }

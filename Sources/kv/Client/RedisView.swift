@@ -8,10 +8,10 @@ enum RedisView {
     #if Redis
     private static let elementsInLine = 3
     private static let attempts = 3
-    /// Long elements have their own records. Reading stops after this many bytes.
+    /// The number of bytes after which no more pages are read. Long elements have their own records.
     private static let pageBudget = 8 << 20
 
-    /// The type, the count and the first elements that are in the record itself.
+    /// A one-line description: the type, the count and the first elements that are in the record itself.
     static func line(key: String, value: [UInt8]) -> String? {
         guard let description = RecordDescription(key: Array(key.utf8), value: value) else { return nil }
         let first = description.elements.prefix(elementsInLine).map { $0.joined(separator: " ") }

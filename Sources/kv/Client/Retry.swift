@@ -2,7 +2,7 @@
 struct Retry: Sendable {
     private static let interval = Duration.milliseconds(500)
 
-    /// No new attempt starts later than this after the first attempt.
+    /// The retry timeout. No attempt starts later than this after the first attempt.
     let limit: Duration
     let now: @Sendable () -> ContinuousClock.Instant
     let pause: @Sendable (Duration) async throws -> Void

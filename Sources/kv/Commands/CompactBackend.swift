@@ -17,7 +17,7 @@ struct CompactBackend: AsyncParsableCommand {
             The command waits for the result. Interrupting it does not stop the node's compaction.
             """)
 
-    /// How long a node may take to begin, and how long the controller may be unreachable.
+    /// How long a node may take to begin compacting, and how long the controller may be unreachable.
     private static let retryTimeout = Duration.seconds(40)
 
     @OptionGroup var target: TargetOptions
@@ -46,7 +46,7 @@ struct CompactBackend: AsyncParsableCommand {
     private func compact(_ name: String, _ client: CommandClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
         let before = try await client.document(path, as: NodeDocument.self)
-        // Without a heartbeat, an earlier change could later be mistaken for this one.
+        // Without a heartbeat from the node, an earlier backend change could later be mistaken for this compaction.
         guard before.lastHeartbeatMsAgo != nil else {
             throw CommandFailure(.error, "\(name) is not up; `kv status` shows how to bring it back")
         }
@@ -73,7 +73,7 @@ struct CompactBackend: AsyncParsableCommand {
         }
     }
 
-    /// The change that began after `before` was read. Throws a transient failure while there is none yet.
+    /// Returns the backend change that began after `before` was read. Throws a transient failure until one has begun.
     private static func change(
         after before: NodeDocument, at path: String, _ client: CommandClient
     ) async throws -> BackendChangeDocument {
@@ -85,8 +85,8 @@ struct CompactBackend: AsyncParsableCommand {
             throw CommandFailure(.error, "\(node.name) went down; no data was lost, so start it and repeat the command")
         }
         if let change = node.backendChange, change.id != before.backendChange?.id { return change }
-        // The request is lost if the controller fails over before it has delivered it. The controller merges a repeated
-        // one with the first; at worst the node compacts twice.
+        // Repeat the request, because it is lost if the controller fails over before delivering it. The controller
+        // merges duplicate requests; at worst the node compacts twice.
         do throws(CommandFailure) {
             _ = try await client.request(.post, path + "/compact")
         } catch {

@@ -155,12 +155,13 @@ struct CompareBackends: AsyncParsableCommand {
         return data
     }
 
-    /// Reports a violated limit as a usage error.
+    /// Runs `body`, and converts its error (a violated limit) to a usage error.
     private static func usage<Value>(_ body: () throws(StorageError) -> Value) throws -> Value {
         do { return try body() } catch { throw ValidationError(error.message) }
     }
 
-    /// Finds a mistyped path before the measurements instead of after them.
+    /// Throws if the file cannot be written, so that a mistyped path is found before the measurements instead of after
+    /// them.
     private static func checkWritable(_ file: String) throws {
         let parent = file.lastIndex(of: "/").map { String(file[...$0]) } ?? "."
         guard access(file + "/", F_OK) != 0 else {

@@ -139,9 +139,11 @@ struct BackendLocation {
         return (place, partitions)
     }
 
+    /// Returns this location as the source or target of a `StorageConversion`.
     /// - Parameter flag: the command's flag for a plugin's library.
     func place(options: [String: OptionValue], flag: String = "--plugin") throws -> StorageConversion.Place {
-        // The directory records its library, but root must not run code that the directory's owner has chosen.
+        // The directory records its plugin library, but the user must name it, because root must not run code that the
+        // directory's owner has chosen.
         guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
             throw CommandFailure(
                 .error,

@@ -34,7 +34,8 @@ struct Count: AsyncParsableCommand {
     private func count(_ reader: KeyReader) async throws -> Int {
         var mayHaveRedis: Bool = records.hides(under: prefix)
         if mayHaveRedis, prefix?.isEmpty ?? true {
-            // The server counts faster, and most clusters have no key with a leading hash tag.
+            // Check whether any key starts with a hash tag. Most clusters have none, and can use the faster server-side
+            // count.
             let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
             mayHaveRedis = !page.keys.isEmpty || page.nextCursor != nil
         }

@@ -16,7 +16,8 @@ struct Export: AsyncParsableCommand {
             database: it is read as of one moment, with the internal records that an import needs.
             """)
 
-    /// JSON escapes could make longer text exceed the entry limit of `kv import`.
+    /// The longest value that is exported as text. With JSON escapes, a longer value could exceed the entry limit of
+    /// `kv import`.
     private static let maximumTextLength = 16 << 20
 
     @OptionGroup var target: TargetOptions

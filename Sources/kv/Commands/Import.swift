@@ -63,7 +63,7 @@ struct Import: AsyncParsableCommand {
             leaseMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
         let reader: KeyReader = KeyReader(target)
         let client: CommandClient = reader.client
-        // A wrong address must not be retried like an outage.
+        // Send one request without retries first, so that a wrong address is not retried like an outage.
         _ = try await client.request(.get, "/whoami")
         let writer = ImportWriter(store: try await client.store(), overwrites: overwrite, isDryRun: dryRun)
         let report = ImportReport(isDryRun: dryRun)

@@ -74,7 +74,7 @@ struct List: AsyncParsableCommand {
         }
     }
 
-    /// Omits a page that had only internal records, so that a short listing stays one document.
+    /// Prints a filtered page. Omits a page that had only internal records, so that a short listing stays one document.
     private func printJSON(_ page: KeysDocument) throws {
         guard !page.keys.isEmpty || page.nextCursor == nil || !page.incomplete.isEmpty else { return }
         let encoder: JSONEncoder = JSONEncoder()

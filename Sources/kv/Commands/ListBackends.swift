@@ -91,7 +91,7 @@ private struct BackendDocument: Encodable {
     let options: [OptionDocument]
 }
 
-/// An option without a declaration has only its name.
+/// The JSON form of a backend option. An option without a declaration has only its name.
 private struct OptionDocument: Encodable {
     let name: String
     var summary: String?

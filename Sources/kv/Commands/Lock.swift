@@ -26,7 +26,7 @@ struct Lock: AsyncParsableCommand {
             """)
 
     static let defaultTTL = DurationArgument<Seconds>(seconds: 15)
-    /// Running on the connections' thread saves two thread switches per request.
+    /// Runs tasks on the connections' event loop, which saves two thread switches per request.
     private static let executor = LoopExecutor(HTTPClient.defaultEventLoopGroup.next())
 
     @OptionGroup var target: TargetOptions
@@ -54,9 +54,9 @@ struct Lock: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // The default is a thread per core. This traps unless it precedes the first HTTP client.
+        // The default is a thread per core. Setting it after the first HTTP client was created would trap.
         NIOSingletons.groupLoopCountSuggestion = 1
-        // SIGTERM comes at 75% of the TTL, so this leaves at least 10% for clock skew between nodes.
+        // SIGTERM is sent at 75% of the TTL, so this grace period leaves at least 10% for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
         try await child.exit {
             try await withTaskExecutorPreference(Self.executor) {

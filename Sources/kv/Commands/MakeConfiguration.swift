@@ -71,10 +71,11 @@ struct MakeConfiguration: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // One message is clearer than an error for each process of a file that does not exist yet.
+        // Check the backend first. One message is clearer than an error for each process in a file that does not exist
+        // yet.
         if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
         let text = self.text
-        // Never writes a configuration that this binary would reject.
+        // Never write a configuration that this binary would reject.
         let (cluster, warnings) = try BackendCheck.load(
             text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has)
         do {
@@ -99,13 +100,14 @@ struct MakeConfiguration: AsyncParsableCommand {
 
     private var isVolatile: Bool { backend == "memory" }
 
-    /// Not `data` itself, which belongs to the built-in configuration of `kv up`.
+    /// The parent of the data directories. It is not `data` itself, which belongs to the built-in configuration of
+    /// `kv up`.
     private var dataDirectory: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
 
     private var count: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
 
     func next(_ cluster: ClusterConfiguration) -> String {
-        // With a single URL, clients would fail together with that node.
+        // List all URLs, because with a single one, clients could not fail over when that node is down.
         let urls: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
         guard !hosts.isEmpty else {
             return """

@@ -52,7 +52,7 @@ struct Manual: AsyncParsableCommand {
         return lines
     }
 
-    /// The parser has no stable API for a command's parameters, so they are read from its unwrapped help text.
+    /// Reads a command's parameters from its unwrapped help text, because ArgumentParser has no stable API for them.
     private static func parameters(of command: any ParsableCommand.Type) -> Reference.Entries {
         var entries: Reference.Entries = []
         for block in KV.helpMessage(for: command, columns: 10_000).split(separator: "\n\n")
@@ -74,7 +74,8 @@ struct Manual: AsyncParsableCommand {
         entries.flatMap { [".TP", "\\fB\(escaped($0.term))\\fR", escaped($0.meaning)] }
     }
 
-    /// Escapes one line. The formatter would take a leading dot for a request, and would curl the quotes in examples.
+    /// Escapes one line for roff, which would treat a leading dot as a request, and would turn the quotes in examples
+    /// into curly quotes.
     private static func escaped(_ line: String) -> String {
         let text = line.replacing("\\", with: "\\e").replacing("-", with: "\\-").replacing("'", with: "\\(aq")
             .replacing("`", with: "\\(ga")

@@ -68,7 +68,8 @@ struct Policy: AsyncParsableCommand {
         }
     }
 
-    /// `nil` if the controller is older than 0.4.0, so that the policy can still be changed during an upgrade.
+    /// Fetches the plan for a policy change. Returns `nil` if the controller is older than 0.4.0, so that the policy
+    /// can still be changed during an upgrade.
     private func plan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerResponse? {
         let path: String =
             "/policy/plan?replicas=\(policy.replicas)&write_quorum=\(policy.write)&read_quorum=\(policy.read)"
@@ -103,7 +104,7 @@ struct Policy: AsyncParsableCommand {
         ].compactMap { $0 }
     }
 
-    /// Prompts only on a terminal, so that existing scripts keep working.
+    /// Prompts for confirmation, but only on a terminal, so that existing scripts keep working.
     private func confirm() throws(CommandFailure) {
         guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else { return }
         Terminal.write(Array("Delete these replicas? [y/N] ".utf8), to: .error)

@@ -127,7 +127,7 @@ struct Recover: AsyncParsableCommand {
                     + "until you have restored it, because the restore would undo their deletes")
         }
         if let assumption = document.assumption { lines.append(assumption) }
-        // The last line has the step that applies the plan.
+        // Leave out the step that applies the plan, because the last line shows it.
         let alternatives: [String] =
             document.advice?.filter { $0.when != .areStopped }.flatMap { $0.lines(for: target) } ?? []
         return lines.map { Terminal.printable($0) } + alternatives + conditions(document).map { Terminal.printable($0) }

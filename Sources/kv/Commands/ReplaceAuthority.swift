@@ -41,7 +41,7 @@ extension Security {
 
 extension SecurityDirectory {
     /// Warns if the CA expires before a new certificate would.
-    /// - Throws: if it has expired, because no process would accept the certificate.
+    /// - Throws: if the CA has expired, because no process would accept the certificate.
     func checkAuthority() throws {
         let (end, now) = (try authorityEnd(), Date())
         let (day, advice) = (end.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")

@@ -77,7 +77,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
         let source = try RestoreSource(input, temporaryDirectory: directory)
         let selection = try partitions.map { try PartitionSelection($0, of: cluster.support?.partitions) }
-        // Restoring some of the keys is not a reason to change who has access.
+        // A partial restore leaves the tokens unchanged by default, because it is not a reason to change who has
+        // access.
         let plan = try await SnapshotTokens(target).plan(
             source.head.tokens, choice: tokens ?? (prefix ?? partitions).map { _ in false })
         let restore = Restore(

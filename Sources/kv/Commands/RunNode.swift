@@ -127,7 +127,8 @@ struct RunNode: AsyncParsableCommand {
         ).run()
     }
 
-    /// The listeners that a joined node would not get by default, so that its replacement keeps them.
+    /// The options for the listeners that differ from a joined node's defaults, so that a replacement node keeps those
+    /// listeners.
     private static func listeners(of node: NodeConfiguration) -> [String] {
         let all: [(option: String, address: NetworkAddress?, standard: Int?)] = [
             ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),
@@ -141,7 +142,8 @@ struct RunNode: AsyncParsableCommand {
         return options + (node.redis.first.map { ["--redis-database", $0.database] } ?? [])
     }
 
-    /// See `NodeLaunch.arguments`. The paths are absolute, because an operator may run them in any directory.
+    /// The arguments that start this node; see `NodeLaunch.arguments`. The paths are absolute, because an operator may
+    /// run the command in any directory.
     private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
         let directory: [String] = ["--data-dir", DataDirectory.place(of: node.backend.path)]
         if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }

@@ -131,7 +131,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         var head = head
         (head.isPointInTime, head.counter) = (true, first?.counter)
         var writer = try SnapshotWriter(head, write: output.write)
-        // Taking the pages frees their temporary file before the next partition needs the space.
+        // `take()` releases the pages, which frees their temporary file before the next partition needs the space.
         try first.take()?.pages.write(to: &writer)
         for partition in 1..<support.partitions {
             let saved = writer.counts.records

@@ -23,7 +23,7 @@ struct Security: AsyncParsableCommand {
             ReplaceAuthority.self,
         ])
 
-    /// The directory with the certificates and tokens.
+    /// The options that locate the directory with the certificates and tokens.
     struct Place: ParsableArguments {
         @OptionGroup var source: ConfigurationOptions
 

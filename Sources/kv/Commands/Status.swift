@@ -52,7 +52,8 @@ struct Status: AsyncParsableCommand {
         do { return try await client.request(.get, "/health") } catch {
             guard error.isTransient else { throw error }
             var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
-            // The default address is that of `kv up`, and its error already explains how to start that cluster.
+            // Add advice only for explicit URLs. The error for the default address already explains how to start
+            // `kv up`.
             if target.urls != nil {
                 lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) }
             }
@@ -152,14 +153,16 @@ extension NodeDocument {
         !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
     }
 
-    /// A plugin chooses its own name, so it is marked to distinguish it from a built-in backend of that name.
+    /// The backend's name for display. A plugin chooses its own name, so it is marked to distinguish it from a built-in
+    /// backend of that name.
     fileprivate var backendText: String {
         guard let backendName, backendName != backend else { return backend }
         return "\(backendName) (\(backend))"
     }
 
-    /// The last report of a node that is down would suggest that the cluster can still use that data. A controller that
-    /// has just started counts a node as up before its first report, when zeros would look like lost data.
+    /// Whether the node's key count and sizes should be shown. The last report of a node that is down would suggest
+    /// that the cluster can still use that data. A controller that has just started counts a node as up before its
+    /// first report, when zeros would look like lost data.
     fileprivate var hasCurrentMetrics: Bool { state != .down && (state != .up || lastHeartbeatMsAgo != nil) }
 
     fileprivate func text(ofSize bytes: UInt64?) -> String {

@@ -65,7 +65,7 @@ struct Upgrade: AsyncParsableCommand {
             try await until { try await client.document(node, as: NodeDocument.self).leading == 0 }
             try await refreshHints(client)
             let upgrade = try await client.document("/upgrade", as: UpgradeDocument.self)
-            // Only nodes of level 5 need the controller to turn their clients away.
+            // Only nodes at cluster level 5 rely on the controller to reject their clients' requests.
             if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
                 try await until {
                     // The request is repeated, because the node's last heartbeat may have claimed leadership that other
@@ -74,7 +74,7 @@ struct Upgrade: AsyncParsableCommand {
                     // Any key will do, because the node no longer serves any request.
                     return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
                 }
-                // Clients that were using the node find out with their next request.
+                // Give the node's clients time to notice the rejection with their next request.
                 try await Task.sleep(for: .seconds(1))
             }
             Output.note("\(name) is no longer a leader; restart it with the new binary")
@@ -89,8 +89,9 @@ struct Upgrade: AsyncParsableCommand {
                 .error, "\(name) is still a leader after \(Self.timeout) s; run `kv status` for details")
         }
 
-        /// Makes every other node discover the new leaders. A node without a replica of a partition caches its last
-        /// leader, and requests that it forwards to that leader during the shutdown would get no response.
+        /// Makes every other node discover the new leaders. A node without a replica of a partition caches the
+        /// partition's last leader, and requests that it forwards to that leader during the shutdown would get no
+        /// response.
         private func refreshHints(_ client: CommandClient) async throws {
             let nodes = try await client.document("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {

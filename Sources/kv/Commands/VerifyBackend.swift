@@ -123,7 +123,8 @@ struct VerifyBackend: AsyncParsableCommand {
         return parsed
     }
 
-    /// Reports a missing library or an invalid option once, instead of as a failure of every case.
+    /// Validates the options up front, so that a missing library or an invalid option is reported once, instead of as a
+    /// failure of every case.
     static func check(_ options: [String: OptionValue], for factory: BackendFactory) throws {
         guard !factory.loadsLibrary || options[BackendFactory.libraryOption] != nil else {
             throw ValidationError("the backend \"\(factory.type)\" needs a library; add --plugin LIBRARY")

@@ -76,7 +76,7 @@ struct Watch: AsyncParsableCommand {
         watching.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
         while true {
-            // Leaders keep only recent changes, so a stream that has been open for a while resumes without a pause.
+            // Leaders keep only recent changes, so reconnect immediately if the stream has been open for a while.
             let nextAttempt = ContinuousClock.now + Watch.pause
             do {
                 var events = try await client.events(path, after: watching.id, heartbeatSeconds: seconds)
@@ -147,7 +147,7 @@ private struct WatchState {
     private mutating func showCurrentKeys() async throws {
         guard var keys = initial.take() else { return }
         defer { initial = keys }
-        // Without this line, a reader could not drop the keys whose deletion it has missed.
+        // Without this line, a consumer could not drop the keys whose deletion it has missed.
         Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
         try await keys.list { event in
             let change: Change? = Change(event)

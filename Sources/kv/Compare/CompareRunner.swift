@@ -16,11 +16,12 @@ struct CompareRunner: Sendable {
     let directory: CompareDirectory
     private let progress = CompareProgress()
 
-    /// Removes all its files before it returns or throws, also after SIGINT, SIGTERM or SIGHUP.
+    /// Runs the comparison. Removes all temporary files before it returns or throws, even after SIGINT, SIGTERM or
+    /// SIGHUP.
     func run() async throws -> [CompareRow] {
         // A closed standard error must not terminate the process before it has cleaned up.
         signal(SIGPIPE, SIG_IGN)
-        // nohup ignores SIGHUP, and that has to stay in effect.
+        // Under nohup, SIGHUP is ignored, and must stay ignored.
         let ignoresHangUp = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
         let signals = await UnixSignalsSequence(trapping: [.sigint, .sigterm] + (ignoresHangUp ? [] : [.sighup]))
         defer { progress.end() }
@@ -70,7 +71,7 @@ struct CompareRunner: Sendable {
         return rows
     }
 
-    /// Returns the names of the plugin's secret options.
+    /// Checks that a plugin can be measured, and returns the names of its secret options.
     private func inspect(_ index: Int, in workspace: String) async throws -> Set<String> {
         let outcome = try await run(.inspect, index, in: workspace) { _ in }
         guard outcome.ending != .signal(SIGALRM) else {
@@ -82,7 +83,8 @@ struct CompareRunner: Sendable {
         switch outcome.result {
         case .inspected(let secrets): return secrets
         case .failed: throw failure(index, outcome)
-        // The plugin has crashed, which the durability check reports without ending the comparison.
+        // The plugin has crashed, so treat all options as secret. The durability check reports the crash without ending
+        // the comparison.
         default: return Set(try backends[index].candidate.options.keys)
         }
     }
@@ -139,7 +141,7 @@ struct CompareRunner: Sendable {
     ) async throws -> Outcome {
         try Task.checkCancellation()
         onProgress(0)
-        // The check creates its own subdirectories, and a crash must not leave them in the measured store.
+        // The durability check creates its own subdirectories, and a crash must not leave them in the measured store.
         let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
         let job = CompareWorker.Job(
             backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)

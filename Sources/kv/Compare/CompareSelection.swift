@@ -8,11 +8,11 @@ import KVServer
 /// Turns the arguments of `kv backend compare` into the backends to measure.
 enum CompareSelection {
     struct Backend: Codable, Sendable {
-        /// Printable, and unique within the selection.
+        /// The display name, which is printable and unique within the selection.
         let name: String
         let type: String
         var library: String?
-        /// Each in the form `name=value`.
+        /// The backend's options, each in the form `name=value`.
         var options: [String] = []
 
         var candidate: CompareCandidate {
@@ -37,7 +37,7 @@ enum CompareSelection {
         }
         for library in plugins {
             guard !library.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
-            // A node resolves a relative path from its own working directory.
+            // Make the path absolute, because a node would resolve a relative path from its own working directory.
             let absolute = library.contains("/") ? URL(filePath: library).path : library
             let name = name(of: library, avoiding: backends.map(\.name))
             backends.append(Backend(name: name, type: "plugin", library: absolute))
@@ -55,7 +55,7 @@ enum CompareSelection {
             .filter { BackendRegistry.isInstalled(type: $0) }
     }
 
-    /// `libkv_page.so` is called `page`, or `page-2` if that name is taken.
+    /// Derives a backend's name from its library: `libkv_page.so` is called `page`, or `page-2` if that name is taken.
     private static func name(of library: String, avoiding taken: [String]) -> String {
         let file = library.split(separator: "/").last ?? ""
         let stem = file.trimmingPrefix("lib").trimmingPrefix("kv_").prefix { $0 != "." && $0 != "=" }
@@ -71,7 +71,7 @@ enum CompareSelection {
     private static func add(_ option: String, to backends: inout [Backend]) throws {
         guard let index = backends.firstIndex(where: { option.hasPrefix($0.name + ".") }), option.contains("=") else {
             let names = backends.map(\.name).joined(separator: ", ")
-            // The option may contain a secret.
+            // Do not quote the option, because it may contain a secret.
             throw ValidationError("--option expects backend.name=value; the backends are: \(names)")
         }
         backends[index].options.append(String(option.dropFirst(backends[index].name.count + 1)))

@@ -31,18 +31,18 @@ enum CompareWorker {
         case failed(String)
     }
 
-    /// After this time, SIGALRM terminates the inspection of a plugin that hangs.
+    /// The timeout for inspecting a plugin. If the plugin hangs, SIGALRM then terminates the process.
     static let inspectionSeconds: UInt32 = 60
 
     private static let flag = "--backend-compare-worker"
-    /// Distinguishes messages from a plugin's own output.
+    /// The prefix of each message, which distinguishes it from a plugin's own output.
     private static let prefix = "kv-compare:"
 
     static func arguments(for job: Job) throws -> [String] {
         [flag, String(decoding: try JSONEncoder().encode(job), as: UTF8.self)]
     }
 
-    /// `nil` for a line that is not a message.
+    /// Parses a line of the child's output. Returns `nil` if it is not a message.
     static func message(in line: Substring) -> Message? {
         guard line.hasPrefix(prefix) else { return nil }
         return try? JSONDecoder().decode(Message.self, from: Data(line.dropFirst(prefix.count).utf8))
@@ -57,13 +57,13 @@ enum CompareWorker {
             exit(0)
         } catch {
             send(.failed(CommandFailure(error)?.message ?? "\(error)"))
-            // The store may still be open, which a plugin's exit handlers may not expect.
+            // Skip the exit handlers. The store may still be open, which a plugin's handlers may not expect.
             _exit(1)
         }
     }
 
     private static func run(_ job: Job) throws -> Message {
-        // A backend gets the same limit on open files as in a node.
+        // Give the backend the same limit on open files as in a node.
         ProcessLimits.prepare()
         let candidate = try job.backend.candidate
         var options: [String: OptionValue] = candidate.options

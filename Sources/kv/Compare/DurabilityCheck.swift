@@ -4,9 +4,10 @@ import KVBackends
 import KVConformance
 import KVProtocols
 
-/// Runs the conformance suite's power-cut case on a plugin. It loads the plugin, so only a `CompareWorker` calls it.
+/// Runs the conformance suite's power-cut case on a plugin. This loads the plugin, so only a `CompareWorker` process
+/// may do it.
 enum DurabilityCheck {
-    /// After this time, SIGALRM terminates a process whose plugin hangs.
+    /// The timeout of the check. If the plugin hangs, SIGALRM then terminates the process.
     static let limitSeconds: UInt32 = 600
 
     /// - Parameter directory: an existing directory on the disk to test.
@@ -29,7 +30,8 @@ enum DurabilityCheck {
         }
     }
 
-    /// The suite prefers /dev/shm for a backend that opens there, but a crash or Ctrl-C would leave those files behind.
+    /// Wraps the factory so that it opens only paths in `directory`. The suite prefers /dev/shm for a backend that can
+    /// open there, but a crash or Ctrl-C would leave those files behind.
     private static func confined(_ factory: BackendFactory, to directory: String) -> BackendFactory {
         BackendFactory(type: factory.type, summary: factory.summary) { context throws(StorageError) in
             guard context.path.hasPrefix(directory) else {

@@ -11,7 +11,7 @@ struct ExistingDirectory {
 
     func hasData() throws -> Bool { try DataDirectory.occupant(of: path) != nil || DataDirectory.isBeingSetAside(path) }
 
-    /// Only nodes write a journal.
+    /// Whether the directory has a journal, which only nodes write.
     func hasJournal() throws -> Bool {
         let journal = "\(path)/.kv/journal"
         return try FileManager.default.fileExists(atPath: journal)
@@ -32,11 +32,12 @@ struct ExistingDirectory {
         }
     }
 
-    /// Saves the cluster's addresses. This happens before any data is moved, so that an interruption cannot leave an
-    /// empty, unmarked directory.
+    /// Marks the directory as part of an existing cluster by saving the peers' addresses, and optionally moves its data
+    /// aside. The addresses are saved first, so that an interruption cannot leave an empty, unmarked directory.
     /// - Returns: the path to which the data was moved, if any.
     func mark(peers: [String], movingDataAside: Bool) throws -> String? {
-        // Root may be preparing the directory for a service's user.
+        // Create files as the owner of the nearest existing directory, because root may be preparing the directory for
+        // a service account.
         var existing = URL(fileURLWithPath: path)
         while !FileManager.default.fileExists(atPath: existing.path) { existing.deleteLastPathComponent() }
         return try DirectoryOwner.creatingFiles(asOwnerOf: existing.path) {

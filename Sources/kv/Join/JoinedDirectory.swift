@@ -63,7 +63,8 @@ struct JoinedDirectory {
         try files.write(configuration.text, to: Self.configurationName)
     }
 
-    /// The enrollment is written last, so an interrupted join starts over.
+    /// Saves the node's credentials, configuration and enrollment. The enrollment is written last, so an interrupted
+    /// join starts over.
     func enroll(_ invitation: InvitationFile, _ configuration: JoinConfiguration) throws {
         try invitation.install(in: files)
         try save(configuration)
@@ -92,7 +93,7 @@ struct JoinedDirectory {
 }
 
 extension InvitationFile {
-    /// Writes the node's security files. Its tokens arrive with its first heartbeats.
+    /// Writes the node's security files. The token file is empty, because the tokens arrive with the first heartbeats.
     func install(in directory: SecurityDirectory) throws {
         guard let credentials else { return }
         guard AccessToken.isName(cluster.name) else {

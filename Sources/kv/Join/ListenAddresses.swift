@@ -24,10 +24,10 @@ struct ListenAddresses {
         return host
     }
 
-    /// The preferred port, or else a random port at or above `fallback`, so that nodes that start together rarely
-    /// collide.
+    /// Returns a free address: the preferred port, or else a random port at or above `fallback`. The choice is random
+    /// so that nodes that start together rarely collide.
     func free(on host: String, preferring first: Int, fallback: Int) async throws -> NetworkAddress {
-        // A cluster on loopback shares its machine with other joining nodes, and with other clusters.
+        // Skip the preferred port on loopback, where other joining nodes and other clusters share the machine.
         let isShared = Self.address(host: host, port: first)?.isLoopback == true
         var problem = "it is not a valid host"
         for port in (isShared ? [] : [first]) + (fallback..<fallback + Self.portsTried).shuffled() {

@@ -52,7 +52,7 @@ struct NodeJoin {
         return cluster
     }
 
-    /// The invitation in `source`, if it is a different invitation for the same node and cluster.
+    /// The invitation file in `source`, if it is for the same node and cluster but has a different ticket.
     private func renewal(of ticket: JoinTicket) throws -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
         let file: InvitationFile = try InvitationFile.read(source)
@@ -61,7 +61,7 @@ struct NodeJoin {
         return try directory.configuration().nodeName == file.cluster.name ? file : nil
     }
 
-    /// Rejoins as a new member with the saved settings. The controller has agreed to give up the old data.
+    /// Rejoins as a new member with the saved settings. The controller has agreed to discard the old data.
     private func renew(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let existing = ExistingDirectory(path: directory.path)
         try existing.check()
@@ -90,7 +90,8 @@ struct NodeJoin {
         return invitation
     }
 
-    /// Service managers repeat the same command, so it must work without the controller and without the invitation.
+    /// Restarts a node that has already joined. Service managers repeat the same command, so this must work without the
+    /// controller and without the invitation.
     private func resume(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
         var problem: String?
         if let urls {
@@ -124,14 +125,15 @@ struct NodeJoin {
 
     private func applyFlags(to configuration: inout JoinConfiguration) throws -> ClusterConfiguration {
         configuration.set(node: "weight", to: weight)
-        // Repeating only the plugin keeps the saved options, as repeating only the type does.
+        // Passing only the same plugin again keeps the saved options, as does passing only the same backend type.
         let saved: [String: OptionValue] =
             configuration.backendLibrary.map { [BackendFactory.libraryOption: .string($0)] } ?? [:]
         if !backendOptions.isEmpty, backendOptions != saved { configuration.set(backendOptions: backendOptions) }
         return try configuration.apply(overrides, knownBackends: BackendRegistry.standard)
     }
 
-    /// Settings with which the backend cannot start must not be saved, because every later start would use them.
+    /// Throws if the backend cannot start with these settings. They must not be saved, because every later start would
+    /// use them.
     private static func checkBackend(of configuration: JoinConfiguration) throws {
         _ = try BackendCheck.load(
             text: configuration.text, source: "(the node's new configuration)", knownBackends: BackendRegistry.standard,
@@ -182,7 +184,8 @@ struct NodeJoin {
         return (configuration, cluster)
     }
 
-    /// The backend without `--backend`: the cluster's, if this machine can use it without further settings.
+    /// The backend to use without `--backend`. This is the cluster's backend, if this machine can use it without
+    /// further settings.
     static func defaultBackend(
         cluster: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
     ) -> String {
@@ -210,7 +213,7 @@ struct NodeJoin {
             urls.map { Endpoint(url: $0, timeout: timeout, transport: .success(transport)) }, to: destination)
     }
 
-    /// Authenticates with the invitation's certificate.
+    /// A client that authenticates with the invitation's certificate.
     private static func client(for invitation: InvitationFile) throws -> CommandClient {
         guard let first = try template(invitation.cluster).controller else {
             throw CommandFailure(.error, "the invitation names no controller; create a new one with `kv invite`")

@@ -6,15 +6,15 @@ import KVDocuments
 import KVProtocols
 import KVSecurity
 
-/// The place where `kv security` manages tokens.
+/// The storage in which `kv security` manages tokens.
 protocol TokenStore {
     func list() async throws -> [TokensDocument.Token]
-    /// Prints the new token.
+    /// Creates a token and prints it.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
     /// - Parameter id: selects one of the tokens with this name.
     func revoke(_ name: String, id: String?) async throws
     func backup() async throws -> TokenLedger
-    /// - Returns: the number of valid tokens afterwards.
+    /// Merges a backup into the tokens, and returns the number of valid tokens afterwards.
     func restore(_ backup: TokenLedger) async throws -> Int
 }
 
@@ -31,7 +31,7 @@ struct TokenOptions: ParsableArguments {
     }
 }
 
-/// Uses the admin API.
+/// Manages tokens through the admin API.
 struct ClusterTokens: TokenStore {
     private let target: TargetOptions
     private let client: CommandClient
@@ -74,7 +74,7 @@ struct ClusterTokens: TokenStore {
         try await awaitProcesses(document)
     }
 
-    /// A new cluster needs a few heartbeats to collect its tokens.
+    /// Waits until the controller can list the tokens. A new cluster needs a few heartbeats to collect them.
     private func awaitCollection() async throws {
         _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
     }
@@ -88,7 +88,8 @@ struct ClusterTokens: TokenStore {
             do {
                 document = try await client.document("/tokens", as: TokensDocument.self)
             } catch {
-                // The caller has revoked its own token, and the controller has already waited for it.
+                // A 401 means that the caller has revoked its own token. The controller has then already waited for the
+                // processes.
                 if error.status != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
                 break
             }
@@ -123,7 +124,8 @@ private struct LocalTokens: TokenStore {
         received(with: file)?.tokens ?? file.entries.map(\.token)
     }
 
-    /// `nil` if no process on this machine has received the cluster's tokens.
+    /// The tokens that this machine's processes have received from the cluster, merged with `file`; `nil` if no process
+    /// has received any.
     private func received(with file: TokenFile) -> TokenLedger? {
         var ledger: TokenLedger?
         for var replica in replicas(warns: true) {
@@ -199,7 +201,8 @@ private struct LocalTokens: TokenStore {
         try await confirm(revocationOf: old)
     }
 
-    /// A revocation in a file that no running process reads must not look like a success.
+    /// Warns unless a process on this machine picks up the revocation. A revocation in a file that no running process
+    /// reads must not look like a success.
     private func confirm(revocationOf tokens: [TokenLedger.Token]) async throws {
         guard let fingerprint = tokens.first?.fingerprint else { return }
         for _ in 0..<30 {

@@ -6,10 +6,10 @@ protocol CommandLease: Sendable {
     /// When the command is stopped, unless the lease is renewed first.
     var deadline: ContinuousClock.Instant { get }
     var overdueError: StoreError { get }
-    /// The values of `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves them unchanged.
+    /// The values for `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves those variables unchanged.
     var fencing: (token: String, owner: String)? { get }
 
-    /// Returns the reason when the lease is lost, or `nil` if the task is cancelled.
+    /// Keeps renewing the lease. Returns the reason when the lease is lost, or `nil` if the task is cancelled.
     func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError?
 }
 

@@ -8,11 +8,12 @@ import KVServer
 import KVSystem
 import Synchronization
 
-/// The command of `kv lock` or `kv session`, which runs under a watchdog process. It takes over this process's signals.
+/// The command of `kv lock` or `kv session`, which runs under a watchdog process. This class takes over the signal
+/// handling of the `kv` process.
 final class GuardedCommand: Sendable {
     private struct State {
         var isStarted = false
-        /// A signal that arrived before the start.
+        /// A signal that arrived before the command started.
         var interruption: Int32?
         var onInterruption: (@Sendable () -> Void)?
     }
@@ -22,7 +23,7 @@ final class GuardedCommand: Sendable {
     private let watchdog: kv_watchdog
     private let state = Mutex(State())
 
-    /// Must be called before the first request, so that the command inherits no connections.
+    /// Starts the watchdog. Must be called before the first request, so that the command inherits no connections.
     /// - Parameter grace: the time between SIGTERM and SIGKILL.
     init(_ command: [String], grace: Duration) throws {
         let arguments = command.map { strdup($0) } + [nil]
@@ -49,7 +50,7 @@ final class GuardedCommand: Sendable {
     }
 
     /// Runs the command and renews the lease until the command and its descendants have exited.
-    /// - Throws: `StoreError` of the kind `lockLost` if they had to be stopped.
+    /// - Throws: `StoreError` of the kind `lockLost` if the processes had to be stopped.
     func run(under lease: some CommandLease, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
         let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
         try state.locked { state in
@@ -113,7 +114,7 @@ final class GuardedCommand: Sendable {
     }
 
     private static func deadline(of lease: some CommandLease) -> Int64 {
-        // In this order, a pause between reading the two clocks makes the deadline earlier, not later.
+        // Read the clocks in this order, so that a pause between the two reads makes the deadline earlier, not later.
         let now = kv_watchdog_now()
         return now + Int64((lease.deadline - ContinuousClock.now) / .milliseconds(1))
     }

@@ -1,8 +1,9 @@
 import ArgumentParser
 
 extension Lock {
-    /// Reads a plain, valid command line without ArgumentParser, whose reflection is a large part of the startup time
-    /// that limits handovers between short commands. Returns `nil` for anything else, which the parser then handles.
+    /// Parses a simple, valid command line without ArgumentParser. Its reflection is a large part of the startup time,
+    /// which limits how fast short commands can hand over a lock. Returns `nil` for any other command line, which
+    /// ArgumentParser then handles.
     static func parsePlain(_ arguments: [String]) -> Lock? {
         var arguments = arguments
         if arguments.count > 2, arguments[0] == "--url" {

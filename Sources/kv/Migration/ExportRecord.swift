@@ -22,7 +22,7 @@ struct ExportRecord {
 
     var hasKey: Bool { key != nil }
 
-    /// - Parameter format: applies if no field identifies the format.
+    /// - Parameter format: the format to assume if no field identifies it.
     init(_ json: inout JSONScanner, assuming format: Format?) throws(JSONError) {
         self.format = format
         try json.object { (name, json) throws(JSONError) in
@@ -83,7 +83,7 @@ struct ExportRecord {
         case "encoding": encoding = String(decoding: try json.string(), as: UTF8.self)
         case "expires_at":
             let time = try json.integer()
-            // A time in seconds would silently be skipped as expired.
+            // Reject a time in seconds, because the entry would silently be skipped as expired.
             guard time >= 100_000_000_000 else { throw json.error("expected milliseconds since 1970") }
             expiresAt = UInt64(time)
         case "flags": hasFlags = try json.double() != 0

@@ -3,7 +3,7 @@ struct ImportOutcome: Sendable {
     var written = 0
     var present = 0
     var expired = 0
-    /// The quoted keys that exist with a different value.
+    /// The keys that exist with a different value, quoted for display.
     var different: [String] = []
     var failures: [String] = []
 }

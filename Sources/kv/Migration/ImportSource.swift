@@ -11,7 +11,7 @@ struct ImportEntry: Hashable, Sendable {
 }
 
 enum ImportItem: Sendable {
-    /// `warning` describes metadata that is not imported.
+    /// An entry to import. `warning` describes any of its metadata that is not imported.
     case entry(ImportEntry, warning: String?)
     /// Names data that cannot be imported, and gives the reason.
     case failure(String)
@@ -19,6 +19,6 @@ enum ImportItem: Sendable {
 
 /// Provides the data for an `Importer`.
 protocol ImportSource {
-    /// Returns `nil` at the end, and throws if the rest of the source is unreadable.
+    /// Returns the next item, or `nil` at the end. Throws if the rest of the source is unreadable.
     mutating func next() async throws -> ImportItem?
 }

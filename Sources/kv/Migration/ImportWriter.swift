@@ -5,9 +5,9 @@ import KVSystem
 
 /// Writes entries that share a slot.
 ///
-/// Every write requires that its key is absent or still has the version just read. After an unknown outcome the keys
-/// are read again, and a delayed write cannot replace another client's newer value. `replaceUnreadable` is the only
-/// exception.
+/// Every write is conditional on its key being absent or still having the version just read. After an unknown outcome
+/// the keys are read again, and a delayed write cannot replace another client's newer value. `replaceUnreadable` is the
+/// only exception.
 struct ImportWriter: Sendable {
     private struct Write {
         let entry: ImportEntry
@@ -15,8 +15,8 @@ struct ImportWriter: Sendable {
         /// Whether an earlier attempt had an unknown outcome.
         var isInDoubt = false
 
-        /// Whether the key was written or deleted since it was read. Its version does not show that, because a failover
-        /// can change the version alone.
+        /// Whether the key was written or deleted since it was read. Versions are not compared, because a failover can
+        /// change the version without a write.
         func isOutdated(by stored: Entry?) -> Bool {
             guard let stored else {
                 return replacing.map { $0.expiresAt ?? .max > Clocks.wallMilliseconds() } ?? false
@@ -31,7 +31,8 @@ struct ImportWriter: Sendable {
         case rejected(String)
     }
 
-    /// Expiry times are sent as TTLs, so latency shifts them slightly.
+    /// The difference up to which two expiry times count as equal. They are sent as TTLs, so latency shifts them
+    /// slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
     /// A hundred years in milliseconds, the longest TTL that servers accept.
     static let longestTTL: UInt64 = 3_153_600_000_000
@@ -43,8 +44,8 @@ struct ImportWriter: Sendable {
     /// Whether single entries are sent with their expiry times instead of TTLs.
     var isExpiryExact = false
 
-    /// Whether a stored expiry time is the one that a restore has written or would write. Clock skew shifts an expiry
-    /// that is sent as a TTL, so in that case only its presence is compared.
+    /// Whether a stored expiry time matches the time that a restore has written or would write. Clock skew shifts an
+    /// expiry that is sent as a TTL, so in that case only its presence is compared.
     static func isRestored(_ saved: UInt64, as stored: UInt64, isExact: Bool) -> Bool {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
@@ -67,7 +68,8 @@ struct ImportWriter: Sendable {
     private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
         let deadline = ContinuousClock.now + purpose.retryTimeout
         var writes = all
-        // Without an initial read, a rewrite could not distinguish an old value from one written after its own attempt.
+        // A restore that overwrites must read first. Otherwise it could not distinguish an old value from a value that
+        // another client wrote after its own attempt.
         var needsRead = isDryRun || rewrites
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
@@ -106,8 +108,8 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// A key without an intact replica has no version to require, and only an unconditional write repairs it. That
-    /// write is not retried after an unknown outcome.
+    /// Overwrites a key that has no intact replica. Such a key has no version to compare, so only an unconditional
+    /// write repairs it. That write is not retried after an unknown outcome.
     private func replaceUnreadable(_ entry: ImportEntry) async throws(CommandFailure) {
         do throws(StoreError) {
             try await put(entry, .always)
@@ -133,7 +135,8 @@ struct ImportWriter: Sendable {
         var needed: [Write] = []
         for (var write, stored) in zip(writes, try await read(writes)) {
             if rewrites, write.isInDoubt, write.isOutdated(by: stored) {
-                // The change is either this writer's own, or may have come after its write and must be kept.
+                // The change is either this writer's own, or another client's. Another client's change may have come
+                // after this writer's write, so it must be kept.
                 if stored?.value == write.entry.value {
                     outcome.written += 1
                 } else {
@@ -169,7 +172,7 @@ struct ImportWriter: Sendable {
         return stored.value == entry.value && (!overwrites || shift <= Self.expiryToleranceMilliseconds)
     }
 
-    /// - Returns: `false` if a condition failed and nothing was written.
+    /// Sends the writes. Returns `false` if a condition failed and nothing was written.
     private func commit(_ writes: [Write]) async throws(StoreError) -> Bool {
         guard let first = writes.first, !isDryRun else { return true }
         if writes.count > 1 { return try await store.commit(json: Self.transaction(writes), near: first.entry.key) }

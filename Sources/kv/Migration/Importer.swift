@@ -3,7 +3,7 @@ import KVProtocols
 /// Streams a source into a cluster.
 ///
 /// Only a transaction can write several keys conditionally, and its keys must share a slot. Entries are therefore
-/// buffered by slot. When the buffer is full, the slots are written in turn, so each has had a whole round to fill.
+/// buffered by slot. When the buffer is full, the slots are flushed round-robin, so each has had a whole round to fill.
 struct Importer {
     private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportOutcome), any Error>
 
@@ -14,10 +14,10 @@ struct Importer {
     private let report: ImportReport
     private var buffer = SlotBuffer()
     private var turn = 0
-    /// Bytes by slot. A slot has one request at a time, which keeps duplicate keys in order.
+    /// The bytes in flight, by slot. A slot has one request at a time, which keeps duplicate keys in order.
     private var inFlight: [Int: Int] = [:]
 
-    /// If the source fails, the entries before the failure are still written.
+    /// Imports all entries of the source. If the source fails, the entries before the failure are still written.
     static func run(_ source: inout some ImportSource, _ writer: ImportWriter, _ report: ImportReport) async throws {
         try await withThrowingTaskGroup(of: (slot: Int, outcome: ImportOutcome).self) { requests in
             var importer = Importer(writer, report)
@@ -62,7 +62,8 @@ struct Importer {
     }
 
     private mutating func flushNextSlot(_ requests: inout Requests) async throws {
-        // Neighboring slots share a partition, which batches their transactions. Several ranges spread the load.
+        // Neighboring slots share a partition, which batches their transactions. Alternating between several slot
+        // ranges spreads the load.
         let ranges = 4
         let slot = (turn % ranges) * (Slot.count / ranges) + turn / ranges
         turn = (turn + 1) % Slot.count

@@ -2,7 +2,7 @@ import KVHTTP
 
 /// Splits JSON text of any length into values that `JSONScanner` parses one at a time.
 struct JSONStream {
-    /// Enough for the largest value that a cluster can accept, in base64.
+    /// The size limit of one JSON value. It fits the largest value that a cluster can accept, in base64.
     private static let maximumValueLength = 100 << 20
 
     private let name: String
@@ -16,7 +16,8 @@ struct JSONStream {
         self.name = name
     }
 
-    /// Skips white space and byte order marks, which concatenated files also have in the middle. `nil` at the end.
+    /// Returns the next character without consuming it, or `nil` at the end. Skips white space and byte order marks,
+    /// which concatenated files also have in the middle.
     mutating func peek() throws -> Unicode.Scalar? {
         while let next = try byte(at: 0) {
             if next == 0xEF, try byte(at: 1) == 0xBB, try byte(at: 2) == 0xBF {
@@ -84,7 +85,7 @@ struct JSONStream {
             if isInString {
                 if next == UInt8(ascii: "\\") { length += 1 }
                 if next == UInt8(ascii: "\"") { isInString = false }
-                // Stop at an unterminated string, so that the scanner reports it where it is.
+                // Stop at an unterminated string, so that the scanner reports the error at the right line.
                 if next < 0x20 || (!isInString && depth == 0) { return (length, lines) }
                 continue
             }

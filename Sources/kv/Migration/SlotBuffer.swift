@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Groups entries by slot. They are packed into linked blocks of one allocation, so that memory use does not depend on
-/// the allocator's overhead or fragmentation.
+/// Groups entries by slot. The entries are packed into linked blocks within one allocation, so that memory use does not
+/// depend on the allocator's overhead or fragmentation.
 struct SlotBuffer {
     private struct Chain {
         var first = 0

@@ -7,7 +7,7 @@ struct TextInput {
     private var pending: [UInt8]
     private var isAtEnd = false
 
-    /// - Parameter read: returns up to that many bytes, and none only at the end.
+    /// - Parameter read: returns up to the given number of bytes, and an empty array only at the end.
     init(read: @escaping (Int) throws -> [UInt8]) throws {
         self.read = read
         pending = try read(1)
@@ -19,7 +19,8 @@ struct TextInput {
         }
     }
 
-    /// Returns no bytes only at the end. Invalid UTF-16 becomes invalid UTF-8, which the parser reports with its line.
+    /// Returns the next chunk, which is empty only at the end. Invalid UTF-16 becomes invalid UTF-8, which the parser
+    /// reports with its line number.
     mutating func next() throws -> [UInt8] {
         while !isAtEnd {
             let chunk = try read(64 << 10)

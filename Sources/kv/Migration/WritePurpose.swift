@@ -3,10 +3,10 @@ import KVProtocols
 /// The command that an `ImportWriter` serves.
 enum WritePurpose {
     case importing
-    /// Overwriting also rewrites equal values, which gives them new versions.
+    /// A restore. When it overwrites, it also rewrites equal values, which gives them new versions.
     case restoring
 
-    /// How long a restore waits for disk space. Its own deletes free their space within a few flushes.
+    /// How long a restore waits for disk space. The space of the keys that it deletes is freed within a few flushes.
     static let spaceTimeout = Duration.seconds(12)
 
     /// Turns a rejection for lack of space into a permanent failure of the restore.
@@ -43,7 +43,7 @@ enum WritePurpose {
         return try await retry.run {
             "\(name) could not be written: \($0). Run the same command again to resume"
         } _: {
-            // The client itself retries until its timeout.
+            // Count from the start of the attempt, because the client itself retries until its timeout.
             let began: ContinuousClock.Instant = retry.now()
             do { return try await attempt() } catch let failure as CommandFailure where failure.isDiskFull {
                 let since: ContinuousClock.Instant = fullSince ?? began

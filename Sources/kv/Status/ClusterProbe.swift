@@ -6,16 +6,18 @@ import KVProtocols
 /// Writes, reads and deletes a small and a large value through each node, as a client on this machine would.
 struct ClusterProbe: Sendable {
     private static let smallBytes: Int = 16
-    /// Large enough for many packets, and for more than one piece on a peer link.
+    /// The size of the large value. It spans many packets, and more than one piece of a message on a peer link.
     private static let largeBytes: Int = 256 << 10
-    /// The TTL removes a key whose delete fails. It exceeds the longest timeouts of a write and a read combined.
+    /// The TTL that removes a probe key if its delete fails. It exceeds the longest timeouts of a write and a read
+    /// combined.
     private static let ttlSeconds: Int = 180
 
     let map: MapDocument
     let target: TargetOptions
-    /// Provides the scheme and the credentials.
+    /// The endpoint whose URL scheme and credentials the probes use.
     let server: Endpoint
 
+    /// Probes all nodes concurrently.
     /// - Throws: if the token may not write, because that is not a problem of the nodes.
     func run() async throws -> ProbeReport {
         try await withThrowingTaskGroup(of: ProbeReport.Row.self) { group in
@@ -47,7 +49,7 @@ struct ClusterProbe: Sendable {
             }
             row.write = ProbeReport.Step(since: start)
         } catch {
-            // The cluster's limit on values is lower, which is not a fault.
+            // A lower limit on the value size is not a fault, so retry with a smaller value.
             if ["value_too_large", "body_too_large"].contains(error.problemCode), bytes > 1 {
                 return try await probe(node, bytes: bytes / 2)
             }
@@ -84,7 +86,7 @@ struct ClusterProbe: Sendable {
         return (candidates.first { led.contains(Int($0.partition(of: count).rawValue)) } ?? draw()).description
     }
 
-    /// Random bytes cannot be compressed in transit.
+    /// Generates random bytes, which cannot be compressed in transit.
     private static func randomBytes(_ count: Int) -> [UInt8] {
         var generator = SplitMix64(seed: .random(in: 0 ... .max))
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }

@@ -4,7 +4,7 @@ import KVServer
 
 /// The health that each node among a command's endpoints reports for itself. Used when no controller responds.
 enum NodeViews {
-    /// Empty if no node responds within a second.
+    /// The lines to print; empty if no node responds within a second.
     static func lines(for target: TargetOptions) async -> [String] {
         let views: [NodeHealthDocument] = await withTaskGroup(of: NodeHealthDocument?.self) { group in
             for endpoint in target.endpoints {

@@ -3,7 +3,7 @@ import KVServer
 
 /// The results of `kv status --probe`.
 struct ProbeReport: Sendable {
-    /// A step has either a duration or an error.
+    /// The result of one request, which is either a duration or an error.
     struct Step: Encodable, Sendable {
         var milliseconds: Double?
         var error: String?
@@ -51,7 +51,8 @@ struct ProbeReport: Sendable {
         errors.forEach(Output.line)
     }
 
-    /// Adds the field `probes` to the server's document, whose other fields this release may not know.
+    /// Inserts the field `probes` into the server's JSON without decoding it, because this release may not know all its
+    /// fields.
     func json(in health: [UInt8]) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

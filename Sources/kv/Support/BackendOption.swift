@@ -9,14 +9,15 @@ enum BackendOption {
         var options: [String: OptionValue] = [:]
         for text in texts {
             guard let sign = text.firstIndex(of: "="), sign != text.startIndex else {
-                // The text may contain a secret.
+                // Do not quote the text, because it may contain a secret.
                 throw ValidationError("an option is not of the form name=value")
             }
             options[String(text[..<sign])] = value(String(text[text.index(after: sign)...]))
         }
         guard let plugin else { return options }
         guard !plugin.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
-        // A joined node saves the path, and may start in another directory. The system searches for a bare name.
+        // Make the path absolute, because a joined node saves it and may start in another directory. A bare name stays
+        // unchanged, because the dynamic loader searches for it.
         let library: String = plugin.contains("/") ? URL(filePath: plugin).absoluteURL.path : plugin
         guard options.updateValue(.string(library), forKey: BackendFactory.libraryOption) == nil else {
             throw ValidationError("specify either --plugin or --option library=PATH, not both")

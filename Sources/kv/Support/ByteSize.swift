@@ -7,7 +7,7 @@ struct ByteSize: ExpressibleByArgument {
 
     init(bytes: Int) { self.bytes = bytes }
 
-    /// Negative integers are accepted, so that the caller can report the valid range.
+    /// Parses a size. Negative integers are accepted, so that the caller can report the valid range.
     init?(argument: String) {
         guard let bytes = Int(argument) ?? Quantity.bytes(argument) else { return nil }
         self.bytes = bytes

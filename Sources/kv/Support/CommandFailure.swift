@@ -24,7 +24,7 @@ struct CommandFailure: Error, Hashable {
     }
 
     var code: Code
-    /// Empty when everything was already printed.
+    /// The message to print; empty if everything was already printed.
     var message: String
     /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily.
     /// This does not mean that a write had no effect; `code` shows that.
@@ -33,7 +33,8 @@ struct CommandFailure: Error, Hashable {
     var hadNoEffect = false
     /// The HTTP status, if a kv server rejected the request.
     var status: Int?
-    /// The `code` of the server's problem document. Unlike `status`, it survives a failover to other endpoints.
+    /// The `code` of the server's problem document. Unlike `status`, it is kept when the failures of several endpoints
+    /// are combined.
     var problemCode: String?
 
     var isDiskFull: Bool { problemCode == "disk_full" }
@@ -60,7 +61,8 @@ struct CommandFailure: Error, Hashable {
         problemCode = failures.lazy.compactMap(\.problemCode).first
     }
 
-    /// `nil` for errors that the argument parser handles: usage errors, help, and exit codes.
+    /// Converts any error. Returns `nil` for errors that the argument parser handles: usage errors, help, and exit
+    /// codes.
     init?(_ error: any Error) {
         switch error {
         case let failure as CommandFailure: self = failure

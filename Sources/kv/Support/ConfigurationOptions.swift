@@ -12,7 +12,7 @@ struct ConfigurationOptions: ParsableArguments {
         completion: .file(extensions: ["json"]))
     var config: String?
 
-    /// The variables of the client, `kv lock` and the build, which a server ignores.
+    /// The environment variables of the client, `kv lock` and the build, which a server ignores.
     private static let clientVariables = [
         "KV_URL", "KV_CA", "KV_TOKEN", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
     ]
@@ -22,7 +22,7 @@ struct ConfigurationOptions: ParsableArguments {
         Overrides(environment: ProcessInfo.processInfo.environment, alsoKnown: ConfigurationOptions.clientVariables)
     }
 
-    /// The path to read, if there is any.
+    /// The path of the configuration file, if one was specified.
     func path(_ overrides: Overrides) -> String? { config ?? overrides.file }
 
     /// Reads and validates the file, or the default configuration if there is no file.
@@ -63,7 +63,8 @@ struct ServerOptions: ParsableArguments {
     @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
 
-    /// Processes started by `kv up` do not repeat its warning about the choice of configuration.
+    /// Loads the configuration. Processes started by `kv up` omit the warning about the built-in configuration, which
+    /// `kv up` has already printed.
     func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
         try configuration.load(overrides, warns: !stopOnEndOfInput)
     }

@@ -28,7 +28,7 @@ struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringC
 
     var defaultValueDescription: String { description }
     var seconds: Double { Double(microseconds) / 1e6 }
-    /// Rounded up.
+    /// The duration in milliseconds, rounded up.
     var milliseconds: Int { (microseconds + 999) / 1_000 }
 
     func wholeSeconds(for option: String) throws -> Int {

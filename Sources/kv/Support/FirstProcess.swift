@@ -1,6 +1,7 @@
 import Glibc
 
-/// The kernel drops the signals that a container's first process does not handle, so nothing but SIGKILL would stop it.
+/// Makes `kv` stoppable as PID 1 of a container. The kernel drops the signals that PID 1 does not handle, so only
+/// SIGKILL would stop it otherwise.
 enum FirstProcess {
     /// Gives SIGTERM and SIGINT their usual effect. A command that shuts down gracefully replaces these handlers.
     static func exitOnSignals() {

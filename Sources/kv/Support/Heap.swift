@@ -1,15 +1,15 @@
 import CArguments
 import Glibc
 
-/// Puts a server's heap on transparent huge pages, which saves address translations.
+/// Puts a server's heap on transparent huge pages, which reduces TLB misses.
 ///
-/// glibc reads these settings only when a process starts, so the server executes itself again. This is part of the
-/// command and not of the libraries, because a program that embeds a node chooses its own allocator.
+/// glibc reads these settings only when a process starts, so the server re-executes itself. This is part of the command
+/// and not of the libraries, because an application that embeds a node chooses its own allocator.
 enum Heap {
     private static let variable: String = "GLIBC_TUNABLES"
     private static let settings: [String] = [
         "hugetlb=1",
-        // glibc calls `madvise` on a thread's arena only when it creates it, so all 64 MiB must be mapped up front.
+        // glibc calls `madvise` on a thread's arena only at its creation, so all 64 MiB must be mapped up front.
         "top_pad=\(64 << 20)",
         // Each arena takes at least one huge page.
         "arena_max=4",
@@ -18,20 +18,20 @@ enum Heap {
         "tcache_count=256",
     ]
 
-    /// The allocator's older settings, which `variable` would override.
+    /// The allocator's older environment variables, which `GLIBC_TUNABLES` would override.
     private static let legacyVariables: [String] = [
         "MALLOC_ARENA_MAX", "MALLOC_ARENA_TEST", "MALLOC_CHECK_", "MALLOC_MMAP_MAX_", "MALLOC_MMAP_THRESHOLD_",
         "MALLOC_PERTURB_", "MALLOC_TOP_PAD_", "MALLOC_TRIM_THRESHOLD_",
     ]
 
-    /// The padding of the arenas counts towards `ulimit -d` although it is never touched.
+    /// Whether `ulimit -d` is below 1 GiB. The arenas' padding counts towards that limit, although it is never touched.
     private static var hasDataLimit: Bool {
         var limit = rlimit()
         return getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0 && limit.rlim_cur < 1 << 30
     }
 
-    /// Returns without restarting if the process is not a server, or already has allocator settings: ours or the
-    /// user's.
+    /// Re-executes the process with the allocator settings. Returns without doing so if the process is not a server, or
+    /// already has allocator settings, whether from this function or from the user.
     static func restartIfUntuned(_ arguments: some Collection<String>) {
         let given: [Substring] = getenv(variable).map { String(cString: $0).split(separator: ":") } ?? []
         guard ["node", "controller"].contains(arguments.first),

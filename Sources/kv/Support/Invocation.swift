@@ -5,12 +5,13 @@ import KVConfiguration
 /// subcommands.
 enum Invocation {
     private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
-    /// The commands that users of other stores try first.
+    /// Suggestions for the command names that users of other stores try first.
     private static let otherNames: [String: String] = [
         "backup": "snapshot save", "restore": "snapshot restore", "join": "node --join",
     ]
 
-    /// Parses the command on its own if possible, because building the parser's tree of all commands slows every start.
+    /// Parses the command line. If possible, only the named subcommand's parser is used, because building the tree of
+    /// all commands slows every start.
     static func parse(_ typed: [String]) throws -> any ParsableCommand {
         if let lock = Lock.parsePlain(typed) { return lock }
         let arguments = try normalized(typed)
@@ -40,8 +41,8 @@ enum Invocation {
                 rest = rest.dropFirst(length)
                 continue
             }
-            // The parser's own --version applies to every subcommand: `kv put KEY VALUE --version 1.2.3` would exit
-            // with 0 without writing anything.
+            // Handle --version here, because ArgumentParser's version flag would apply to every subcommand:
+            // `kv put KEY VALUE --version 1.2.3` would exit with 0 without writing anything.
             if path.isEmpty, word == "--version" { return ["version"] + rest.dropFirst() }
             if path.isEmpty, word == "help" {
                 // The parser would show the nearest parent's help for a mistyped command, as if it existed.

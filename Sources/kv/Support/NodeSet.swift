@@ -5,7 +5,7 @@ import KVServer
 /// The nodes `NAME-0` to `NAME-(count - 1)`, which should be the only members with such names.
 struct NodeSet {
     static let maximumCount: Int = 256
-    /// A pod can wait a long time for a machine or a volume.
+    /// The TTL of an invitation. It is long because a pod can wait a long time for a machine or a volume.
     private static let invitationSeconds: Int = 30 * 86_400
 
     let name: String
@@ -45,7 +45,7 @@ struct NodeSet {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
         }
-        // A new last node holds back a rolling restart with its own readiness probe.
+        // If nodes are being added, the readiness probe of the new last node already delays a rolling restart.
         if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
     }
 
@@ -56,7 +56,8 @@ struct NodeSet {
         return number
     }
 
-    /// Checks the whole change first, because the controller would reject only the last removal.
+    /// Starts draining the surplus nodes, and throws a transient failure to wait for them. Checks the whole change
+    /// first, because the controller would reject only the last removal.
     private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
         let names: String = surplus.map(\.name).joined(separator: ", ")
         let unfit: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
@@ -66,7 +67,8 @@ struct NodeSet {
                 "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
         }
         for node in surplus where node.removing != true {
-            // A removed node fails every request, and clients stay connected to it until its pod stops.
+            // Defer the removal until the node stops. A removed node fails every request, and clients stay connected to
+            // it until its pod stops.
             _ = try await client.request(.delete, "/nodes/\(node.name)?after_stop=true")
         }
         throw waiting("draining \(names), which continues without this command\(problems); see `kv moves`")
@@ -80,7 +82,8 @@ struct NodeSet {
                 + "changed. Keep at least \(factor) nodes, or first run `kv policy --replicas \(nodes)`")
     }
 
-    /// Undoes an earlier scale-up whose nodes have not joined. Such numbers are contiguous with those of the members.
+    /// Withdraws the invitations of an earlier scale-up whose nodes have not joined. Their numbers are contiguous with
+    /// the members' numbers.
     private func withdrawInvitations(sparing members: Set<Int>) async throws {
         for number in count..<Self.maximumCount where !members.contains(number) {
             let wasInvited: Bool = try await sendIfKnown(.delete, "/nodes/\(name)-\(number)")
@@ -88,7 +91,8 @@ struct NodeSet {
         }
     }
 
-    /// Nothing else protects the first step of a rolling restart, which Kubernetes takes even if other pods are down.
+    /// Throws a transient failure while a partition of the node lacks a replica or a leader. Nothing else protects the
+    /// first step of a rolling restart, which Kubernetes takes even if other pods are down.
     private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
         let weakened: Int = try await client.document("/partitions", as: PartitionsDocument.self).partitions.count {
@@ -100,7 +104,7 @@ struct NodeSet {
         )
     }
 
-    /// - Returns: `false` if the controller does not know the node.
+    /// Sends a request about a node. Returns `false` if the controller does not know the node.
     private func sendIfKnown(_ method: Transport.Method, _ target: String) async throws -> Bool {
         do throws(CommandFailure) {
             _ = try await client.request(method, target)

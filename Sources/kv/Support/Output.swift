@@ -16,26 +16,26 @@ enum Output {
         sentences.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
     }
 
-    /// A bare value. On a terminal it ends with a newline, so that the prompt starts on its own line.
+    /// Formats a bare value. On a terminal it ends with a newline, so that the prompt starts on its own line.
     static func value(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         isTerminal ? Array((escaped(String(decoding: bytes, as: UTF8.self)) + "\n").utf8) : bytes
     }
 
-    /// A line of tab-separated fields.
+    /// Formats a line of tab-separated fields.
     static func row(_ fields: [[UInt8]], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         let shown =
             isTerminal ? fields.map { Array(Terminal.printable(String(decoding: $0, as: UTF8.self)).utf8) } : fields
         return Array(shown.joined(separator: [UInt8(ascii: "\t")])) + [UInt8(ascii: "\n")]
     }
 
-    /// A value for a row. A terminal gets a description of a Redis record.
+    /// Formats a value for a row. On a terminal, a Redis record is replaced with its description.
     static func field(_ value: [UInt8], of key: String, isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         guard isTerminal, let line = RedisView.line(key: key, value: value) else { return value }
         return Array(line.utf8)
     }
 
-    /// A JSON document with a final newline. JSON allows DEL and C1 controls in strings; a terminal gets them as
-    /// equivalent JSON escapes.
+    /// Formats a JSON document with a final newline. JSON allows DEL and C1 controls in strings; on a terminal they are
+    /// replaced with equivalent JSON escapes.
     static func json(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         let document = bytes.last == UInt8(ascii: "\n") ? bytes : bytes + [UInt8(ascii: "\n")]
         guard isTerminal else { return document }

@@ -11,7 +11,9 @@ struct OverwriteOptions: ParsableArguments {
     @Flag(help: "Overwrite the file even if this command has not written it.")
     var force = false
 
-    /// - Throws: `CommandFailure` if the path has a file that is neither empty nor JSON of this type.
+    /// Checks that the file may be overwritten.
+    /// - Throws: `CommandFailure` if the file exists and is neither empty nor JSON of this type, unless `--force` is
+    ///   set.
     func check(_ path: String, mayHold type: (some Decodable).Type) throws(CommandFailure) {
         var status = stat()
         guard !force, lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return }

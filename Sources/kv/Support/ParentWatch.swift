@@ -4,11 +4,11 @@ import KVServer
 
 /// Makes a `ChildProcess` exit with its parent, even if the parent is killed and a backend hangs in the child.
 enum ParentWatch {
-    /// As the first argument, applies the watch to any command.
+    /// The flag that makes any command exit with its parent. It must be the first argument.
     static let flag = "--exit-with-parent"
 
     static func start() throws(StorageError) {
-        // Only the parent holds the other end of the input.
+        // Only the parent holds the write end of standard input, so end of file means that the parent has exited.
         try WorkerThread.detach("kv-parent") {
             var byte: UInt8 = 0
             while read(STDIN_FILENO, &byte, 1) < 0, errno == EINTR {}
@@ -16,7 +16,7 @@ enum ParentWatch {
         }
     }
 
-    /// - Returns: the arguments without `flag`.
+    /// Starts the watch if the first argument is `flag`, and returns the arguments without it.
     static func startIfAsked(_ arguments: [String]) throws(StorageError) -> [String] {
         guard arguments.first == flag else { return arguments }
         try start()

@@ -18,7 +18,7 @@ extension PolicyDocument {
 }
 
 extension RedundancyDocument {
-    /// Such as `1 node failure` or `2 node failures or 1 zone failure`.
+    /// The failures that the cluster survives, such as `1 node failure` or `2 node failures or 1 zone failure`.
     var failuresText: String {
         guard nodeFailures > 0 else { return "no node failure" }
         let nodes: String = counted(nodeFailures, "node failure")
@@ -29,14 +29,15 @@ extension RedundancyDocument {
 }
 
 extension HealthDocument {
-    /// The policy, and the failures that the cluster can currently survive. Empty for an older release, and without a
-    /// map.
+    /// The policy, and the failures that the cluster can currently survive. Empty for an older release, or if there is
+    /// no cluster map.
     var policyLines: [String] {
         guard let policy, let unavailable, let redundancy else { return [] }
         let state: String =
             unavailable.writes > 0 || unavailable.reads > 0
             ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
-            // The margin includes nodes that have not yet sent a heartbeat to a new controller.
+            // The redundancy is not reliable yet, because it counts nodes that have not sent a heartbeat to the new
+            // controller.
             : verdict == .starting ? "the margin is not known yet" : "survives \(redundancy.failuresText)"
         return [
             "policy: \(policy.text)",

@@ -21,7 +21,7 @@ enum RawArguments {
     /// The bytes of an argument as they were typed.
     static func bytes(of argument: String) -> [UInt8] { invalid[argument] ?? Array(argument.utf8) }
 
-    /// Only values may contain arbitrary bytes.
+    /// Checks the encoding of the arguments. Only values may contain arbitrary bytes.
     /// - Throws: `ValidationError` if any other argument is not valid UTF-8.
     static func check(_ command: any ParsableCommand) throws {
         let value = (command as? Put)?.value
@@ -33,7 +33,8 @@ enum RawArguments {
             """)
     }
 
-    /// Messages quote misplaced and mistyped arguments, which may be URLs with passwords.
+    /// Masks the credentials of URL arguments in a message. Messages quote misplaced and mistyped arguments, which may
+    /// be URLs with passwords.
     static func hidingPasswords(in message: String) -> String {
         all.reduce(message) { message, argument in
             guard let start = argument.firstRange(of: "://")?.lowerBound, let end = argument.lastIndex(of: "@"),

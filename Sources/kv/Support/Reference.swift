@@ -18,6 +18,7 @@ enum Reference {
         ("7", "`kv lock` lost its lock, or `kv session` a key."), ("64", "Usage error."),
     ]
 
+    /// Formats the entries as two aligned columns.
     /// - Parameter least: the minimum width of the terms, to align several tables.
     static func text(_ entries: Entries, width least: Int = 0) -> String {
         let width = entries.map(\.term.count).reduce(least, max) + 2

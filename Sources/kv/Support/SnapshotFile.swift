@@ -7,7 +7,7 @@ struct SnapshotInput {
     private let descriptor: Int32
     private let name: String
 
-    /// A file, or standard input for `-`.
+    /// Opens a file, or standard input for `-`.
     init(_ path: String) throws(CommandFailure) {
         if path == "-" {
             descriptor = STDIN_FILENO
@@ -21,7 +21,7 @@ struct SnapshotInput {
         }
     }
 
-    /// `false` for standard input and for named pipes.
+    /// Whether the input can be read again; `false` for standard input and for named pipes.
     var canRewind: Bool { descriptor != STDIN_FILENO && lseek(descriptor, 0, SEEK_CUR) >= 0 }
 
     func rewind() throws(CommandFailure) {
@@ -29,7 +29,8 @@ struct SnapshotInput {
         throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
     }
 
-    /// Reads up to `count` bytes, and none only at the end. The descriptor stays open as long as the process runs.
+    /// Reads up to `count` bytes, and returns an empty array only at the end. The descriptor stays open as long as the
+    /// process runs.
     func read(_ count: Int) throws -> [UInt8] {
         let descriptor = descriptor
         var failure: Int32 = 0
@@ -50,12 +51,13 @@ struct SnapshotInput {
 
 /// The destination of a snapshot. A file gets its final name only when it is complete and durable.
 struct SnapshotOutput {
-    /// `nil` for a stream.
+    /// The file being written; `nil` for a stream.
     private let file: FileReplacement?
     private var stream = STDOUT_FILENO
     private let path: String
 
-    /// A file that does not exist yet, a named pipe or character device, or standard output for `-`.
+    /// Opens a file, a named pipe or character device, or standard output for `-`. A file must not exist yet, unless
+    /// `replacing` is set.
     init(_ path: String, replacing: Bool) throws(CommandFailure) {
         self.path = path
         guard path != "-", path != "/dev/stdout" else {
@@ -79,7 +81,8 @@ struct SnapshotOutput {
         }
     }
 
-    /// The file's own directory is preferred, because /tmp is often small or in memory.
+    /// The directory for temporary files. The output file's directory is preferred, because /tmp is often small or in
+    /// memory.
     var temporaryDirectory: String {
         if file != nil { return path.lastIndex(of: "/").map { String(path[...$0]) } ?? "." }
         let configured = getenv("TMPDIR").map { String(cString: $0) } ?? ""

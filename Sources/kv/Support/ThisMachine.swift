@@ -15,6 +15,7 @@ enum ThisMachine {
         return devices.contains { $0.address?.ipAddress == wanted }
     }
 
+    /// Checks that the address is available by binding it and closing the socket.
     /// - Throws: the error with which a server would fail to listen on the address.
     static func listenBriefly(on address: NetworkAddress) async throws {
         let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)

@@ -7,9 +7,9 @@ import Synchronization
 
 /// A child process that runs this binary.
 ///
-/// Its standard input is a pipe whose other end only this process holds. However this process exits, the child sees end
-/// of file and stops cleanly. The child leads its own process group, so that Ctrl-C in the terminal reaches only this
-/// process, which then stops its children in order.
+/// The child's standard input is a pipe whose other end only the parent holds. No matter how the parent exits, the
+/// child sees end of file and stops cleanly. The child has its own process group, so that Ctrl-C in the terminal
+/// reaches only the parent, which then stops its children in order.
 final class ChildProcess: Sendable {
     /// How a process exited.
     enum Termination: Hashable, Sendable, CustomStringConvertible {
@@ -25,7 +25,7 @@ final class ChildProcess: Sendable {
     }
 
     private struct State {
-        /// `nil` once the process has been reaped, because its PID may then be reused.
+        /// The PID; `nil` once the process has been reaped, because the PID may then be reused.
         var process: pid_t?
         var input: Int32
         var ending: Termination?
@@ -67,7 +67,7 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits until the process has exited.
+    /// How the process exited. Waits until it has exited.
     var ending: Termination {
         get async {
             await withCheckedContinuation { continuation in
@@ -80,7 +80,7 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// `nil` until the process has exited and all its output was delivered.
+    /// How the process exited; `nil` until it has exited and all its output was delivered.
     var knownTermination: Termination? { state.locked { $0.ending } }
 
     /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
@@ -92,10 +92,11 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Sends SIGTERM and keeps the input open, because a child with a `ParentWatch` exits abruptly when that closes.
+    /// Sends SIGTERM but keeps standard input open, because a child with a `ParentWatch` exits abruptly when its input
+    /// closes.
     func terminate() { send(SIGTERM) }
 
-    /// Kills the process.
+    /// Sends SIGKILL.
     func destroy() { send(SIGKILL) }
 
     private func send(_ signal: Int32) {

@@ -8,7 +8,7 @@ final class ClusterSupervisor: Service {
     typealias Member = ProcessSupervisor.Member
 
     let cluster: ClusterConfiguration
-    /// `nil` if the controller is embedded.
+    /// The separate controller; `nil` if the controller is embedded.
     let controller: Member?
     let nodes: [Member]
     private let executable: String
@@ -18,7 +18,7 @@ final class ClusterSupervisor: Service {
     private let longestName: Int
 
     /// - Parameters:
-    ///   - configurationPath: passed to every process; `nil` for the standard configuration.
+    ///   - configurationPath: passed to every process; `nil` for the built-in configuration.
     ///   - restarts: whether a process that dies is restarted.
     /// - Throws: `SecurityError` when the controller's certificate can't be used.
     init(cluster: ClusterConfiguration, configurationPath: String?, executable: String, restarts: Bool) throws {

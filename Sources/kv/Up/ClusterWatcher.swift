@@ -8,7 +8,8 @@ import Synchronization
 final class ClusterWatcher: Sendable {
     private static let interval = Duration.seconds(1)
     private static let startInterval = Duration.milliseconds(100)
-    /// Nodes that have not registered yet are normal at first, and worth reporting only after this time.
+    /// How long after the start an unhealthy status is not reported, because nodes that have not registered yet are
+    /// normal at first.
     private static let quietStart = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
@@ -16,7 +17,7 @@ final class ClusterWatcher: Sendable {
     private let servers: [Endpoint]
     private let healthy = Atomic<Bool>(false)
 
-    /// - Throws: `SecurityError`
+    /// - Throws: `SecurityError` if the cluster's certificates cannot be used.
     init(cluster: ClusterConfiguration, processes: ProcessTable) throws {
         self.cluster = cluster
         self.processes = processes
@@ -31,7 +32,7 @@ final class ClusterWatcher: Sendable {
     /// Whether the cluster has ever been healthy.
     var wasHealthy: Bool { healthy.load(ordering: .relaxed) }
 
-    /// - Returns: `false` if cancelled before the controller responded.
+    /// Waits until the controller responds. Returns `false` if the task is cancelled first.
     func waitForController() async -> Bool {
         while !Task.isCancelled {
             if await fetch("/livez", as: Empty.self) != nil { return true }

@@ -4,8 +4,8 @@ import KVConformance
 import KVProtocols
 import KVServer
 
-/// The last case of `kv backend verify`. It finds disagreements between the node and a backend that the conformance
-/// suite cannot, because the suite does not depend on the node.
+/// The last case of `kv backend verify`, which runs a real node. It finds incompatibilities between the node and a
+/// backend. The conformance suite cannot find them, because it does not depend on the node.
 struct NodeCase {
     static let name = "a real node keeps its data across a clean stop and a kill"
 
@@ -15,7 +15,8 @@ struct NodeCase {
         case check(afterRound: Int)
     }
 
-    /// Rounds 1 and 3 change keys that are in the backend, and the stop and the kill follow them without a flush.
+    /// The steps, in order. Rounds 1 and 3 change keys that are already in the backend, and the stop and the kill
+    /// follow those rounds without a flush.
     private static let steps: [(title: String, action: Action)] = [
         ("starting on an empty directory", .start),
         ("writing the first keys", .write(round: 0)),

@@ -12,7 +12,7 @@ final class NodeLog: Sendable {
 
     var lastLines: [String] { state.locked { $0.lines } }
 
-    /// The first line that reported corruption or a quarantine. `/health` shows only those that persist.
+    /// The first line that reported corruption or a quarantine. `/health` shows such problems only while they persist.
     var corruption: String? { state.locked { $0.corruption } }
 
     func append(_ line: Substring) {
@@ -27,7 +27,7 @@ final class NodeLog: Sendable {
 
     private static func reportsCorruption(_ line: Substring) -> Bool {
         guard let level = LogLine.level(of: line), level >= .warning else { return false }
-        // The fields after the message contain the user's paths.
+        // Ignore the fields after the message, because they contain the user's paths.
         let message = line.split(separator: " ").prefix { !$0.contains("=") }
         return message.contains { $0.hasPrefix("corrupt") || $0.hasPrefix("quarantine") }
     }

@@ -2,7 +2,8 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 
-/// Reads the state of the node of `kv backend verify` over HTTP. The caller limits the waits.
+/// Reads the state of the node of `kv backend verify` over HTTP. Its waits have no timeout, so the caller must apply
+/// one.
 struct NodeProbe: Sendable {
     static let interval = Duration.milliseconds(20)
 
@@ -41,7 +42,8 @@ struct NodeProbe: Sendable {
         }
     }
 
-    /// - Throws: also if the node reports corruption, a quarantine or failed storage.
+    /// Fetches the node's health.
+    /// - Throws: if the request fails, or if the node reports corruption, a quarantine or failed storage.
     @discardableResult
     func checkHealth() async throws(CommandFailure) -> NodeHealthDocument {
         // A node that is not ready sends the same document with status 503.

@@ -4,7 +4,7 @@ import KVClient
 struct NodeWorkload: Sendable {
     private static let keysPerRound = 100
     private static let largeKey = "large"
-    /// The default limit of a node, which every backend has to support.
+    /// A node's default limit on the value size, which every backend has to support.
     private static let largeBytes = 1 << 20
 
     let store: StoreClient
@@ -38,7 +38,8 @@ struct NodeWorkload: Sendable {
         throw CommandFailure(.error, "the listing lacks \(counted(unlisted.count, "key")), such as \(missing)")
     }
 
-    /// Adds keys, and overwrites, deletes or recreates some of the earlier ones. `nil` is a delete.
+    /// The changes of a round, which adds keys, and overwrites, deletes or recreates some earlier keys. A `nil` value
+    /// is a delete.
     private func changes(in round: Int) -> [(key: String, value: [UInt8]?)] {
         let old = round * NodeWorkload.keysPerRound
         var changes: [(key: String, value: [UInt8]?)] = []
@@ -54,7 +55,7 @@ struct NodeWorkload: Sendable {
         return changes
     }
 
-    /// Pseudorandom, so that a backend that compresses still has to store a large value.
+    /// Generates pseudorandom bytes, so that a backend that compresses still has to store a large value.
     private func bytes(_ count: Int, salt: Int) -> [UInt8] {
         var state = seed &+ UInt64(salt)
         var bytes: [UInt8] = []

@@ -14,7 +14,7 @@ final class TrialNode {
     let probe: NodeProbe
     private let ports: [ReservedPort]
     private let configurationPath: String
-    /// `nil` before the start and after a requested exit.
+    /// The node's process; `nil` before the start and after a requested exit.
     private var child: ChildProcess?
 
     /// - Parameter directory: an existing directory for the configuration and the data.
@@ -40,7 +40,7 @@ final class TrialNode {
         try Data(configuration.utf8).write(to: URL(filePath: configurationPath))
     }
 
-    /// Returns when the node can serve.
+    /// Starts the node, and returns when it can serve.
     func start() async throws {
         child = try ChildProcess(
             executable: "/proc/self/exe", arguments: [ParentWatch.flag, "node", "--config", configurationPath],
@@ -49,7 +49,7 @@ final class TrialNode {
         try await supervising { [probe] in try await probe.waitUntilReady() }
     }
 
-    /// Runs `work`, and cancels it if the node exits or reports corruption, or the limit is reached.
+    /// Runs `work`, and cancels it if the node exits or reports corruption, or if the step times out.
     func supervising(_ work: @escaping @Sendable () async throws -> Void) async throws {
         try await withThrowingTaskGroup(of: Void.self) { [child, log] group in
             group.addTask { try await work() }

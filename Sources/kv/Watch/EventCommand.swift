@@ -29,7 +29,7 @@ struct EventCommand: Sendable {
         if ending != .status(0) { Terminal.printError("the --exec command \(ending); still watching") }
     }
 
-    /// Returns the wait status.
+    /// Runs the command, and returns its wait status.
     private func runBlocking(_ variables: [String: String], input: [UInt8]) throws -> Int32 {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { throw Self.failure(errno) }
@@ -43,7 +43,7 @@ struct EventCommand: Sendable {
         return status
     }
 
-    /// The command need not read its input, so a broken pipe is not an error.
+    /// Writes the command's input. The command need not read it, so a broken pipe is not an error.
     private static func offer(_ input: [UInt8], to descriptor: Int32) {
         var signals = brokenPipe
         pthread_sigmask(SIG_BLOCK, &signals, nil)
@@ -55,7 +55,7 @@ struct EventCommand: Sendable {
         }
     }
 
-    /// Unlike a `SpawnedProcess`, the command shares kv's output and process group, so Ctrl-C reaches it.
+    /// Starts the command. Unlike a `SpawnedProcess`, it shares kv's output and process group, so Ctrl-C reaches it.
     private func spawn(_ variables: [String: String], input: Int32) throws -> pid_t {
         var actions = posix_spawn_file_actions_t()
         var attributes = posix_spawnattr_t()
@@ -66,7 +66,8 @@ struct EventCommand: Sendable {
             posix_spawnattr_destroy(&attributes)
         }
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
-        // A daemon that the command starts would otherwise keep the watch's connection open.
+        // Close inherited descriptors, because a daemon that the command starts would otherwise keep the watch's
+        // connection open.
         let open = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { Int32($0) }
         for descriptor in open where descriptor > STDERR_FILENO {
             posix_spawn_file_actions_addclose(&actions, descriptor)

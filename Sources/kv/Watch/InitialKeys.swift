@@ -6,7 +6,8 @@ import KVServer
 
 /// The current keys for `kv watch --initial`.
 struct InitialKeys {
-    /// Bounds the memory for versions. Keys beyond this limit may be followed by an older event.
+    /// The maximum number of versions to remember, which bounds memory. For keys beyond this limit, an older event may
+    /// be printed after the listed value.
     private static let maximumVersions = 1_000_000
 
     private let reader: KeyReader
@@ -20,7 +21,7 @@ struct InitialKeys {
         self.key = key
     }
 
-    /// Whether the last listing had this change or a later one.
+    /// Whether the last listing already included this change or a later change to its key.
     func covers(_ change: Change) -> Bool { versions[Array(change.key.utf8)].map { $0 >= change.version } ?? false }
 
     /// Passes each key to `show` as a put. It waits for unavailable partitions instead of omitting their keys.

@@ -1,12 +1,12 @@
 import KVClient
 import KVProtocols
 
-/// Replaces the root of a Redis database with a marker, which stops its commands and its reclaimer.
+/// Pauses a Redis database by replacing its root record with a marker, which stops its commands and its reclaimer.
 struct RedisPause: Sendable {
     let target: RestoreTarget
     let marker: [UInt8]
 
-    /// Returns the root that was replaced.
+    /// Pauses the database, and returns the root record that the marker replaced.
     func begin(_ database: String) async throws -> ImportEntry? {
         let key: Key = RedisRecord.root(of: database)
         var replaced: ImportEntry?
@@ -21,7 +21,7 @@ struct RedisPause: Sendable {
         return replaced
     }
 
-    /// Replaces the marker with `root`, or deletes it.
+    /// Resumes the database by replacing the marker with `root`, or by deleting the marker if `root` is `nil`.
     /// - Returns: `false` if another client has removed the marker, so that the database was not paused throughout.
     func end(_ database: String, root: ImportEntry?) async throws -> Bool {
         let key: Key = RedisRecord.root(of: database)

@@ -9,20 +9,21 @@ struct RedisRecord {
     enum Role {
         case root
         case deduplication
-        /// A page, a reclaim task, a part of a write set or a head with pages. It is consistent only with other records
-        /// from the same point in time.
+        /// A page, a reclaim task, a part of a write set, or the head record of a collection that has pages. Such a
+        /// record is consistent only with other records from the same point in time.
         case structure
         /// A script, or a key that is stored as a single record.
         case value
     }
 
-    /// `{NAME}`.
+    /// The database's key prefix, `{NAME}`.
     let database: String
     let role: Role
     /// Whether the record is certain to belong to Redis. HTTP clients may use keys of the same form, and a plain string
     /// does not show who wrote it.
     let isCertain: Bool
-    /// Whether the record is in a space that a flush created. Such spaces are reachable only through the root.
+    /// Whether the record is in a key space that `FLUSHDB` or `FLUSHALL` created. Such spaces are reachable only
+    /// through the root record.
     private let isInLaterSpace: Bool
 
     /// Whether the record is meaningless without other records of the database.
@@ -49,7 +50,7 @@ struct RedisRecord {
 
     #if Redis
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(job: job, run: run).stored }
-    /// `nil` unless the root is the marker of a restore.
+    /// The job ID in a restore's marker; `nil` if the root record is not such a marker.
     static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
     static func needsFullLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }

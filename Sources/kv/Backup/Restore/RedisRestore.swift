@@ -3,7 +3,8 @@ import KVController
 import KVProtocols
 import KVSnapshot
 
-/// Keeps a restore from leaving a Redis database unusable, and its clients from seeing a part of it.
+/// Keeps a restore from leaving a Redis database unusable, and keeps Redis clients from seeing a partly restored
+/// database.
 final class RedisRestore {
     private let target: RestoreTarget
     private let survey: SnapshotSurvey
@@ -26,7 +27,7 @@ final class RedisRestore {
 
     static func title(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
 
-    /// Call for each record of the target that `--replace` covers.
+    /// Registers a record that exists in the target. Call it for each record that `--replace` covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
     /// Whether the reclaimer or a client may change the record while the restore runs.
@@ -88,10 +89,11 @@ final class RedisRestore {
     }
 
     func pauseAll() async throws {
-        // A binary without the Redis trait has no marker.
+        // A binary that was built without the Redis package trait has no marker.
         guard target.hasFullLevel, !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isWhole($0) && ($1.isCertain || mode == .replace) }.keys.sorted()
-        // A full disk accepts a pause, but without deletes the restore could not end it.
+        // A full disk accepts the pause marker. Without `--replace`, however, the restore deletes nothing to free
+        // space, so it could never end the pause.
         for name in names where mode != .replace { try await target.requireSpace(beside: RedisRecord.root(of: name)) }
         for name in names where databases[name]?.isCertain == true {
             Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
@@ -107,10 +109,10 @@ final class RedisRestore {
         }
     }
 
-    /// Gives the databases the snapshot's roots, except for those that are `corrupt`.
+    /// Resumes the paused databases by writing the snapshot's root records, except for the databases in `corrupt`.
     /// - Returns: a message for each database that is not restored.
     func resumeAll(except corrupt: Set<String>) async throws -> [String] {
-        // Keys of HTTP clients that only look like a database must not keep a marker.
+        // Remove the marker anyway if the keys may belong to HTTP clients and only look like a database.
         let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertain == true }
         let names: [String] = paused.subtracting(held).sorted()
         let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
@@ -125,8 +127,8 @@ final class RedisRestore {
 
     private func isWhole(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
 
-    /// Keys that are stored as a single record can be merged like ordinary keys. All other records must be absent or
-    /// equal.
+    /// Returns an error if the target's database cannot be merged with the snapshot. Redis keys that are stored as a
+    /// single record can be merged like ordinary keys. All other records must be absent or equal to the snapshot's.
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
@@ -158,7 +160,7 @@ final class RedisRestore {
             do throws(StoreError) {
                 return try await target.store.get(key.description).map { ImportEntry(key: key, value: $0.value) }
             } catch {
-                // The token's prefix is narrower than a database, so these are keys of an HTTP client.
+                // The token's prefix is narrower than a database, so the keys being restored belong to an HTTP client.
                 guard error.code == "forbidden" else { throw error }
                 return nil
             }

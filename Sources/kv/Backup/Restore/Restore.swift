@@ -65,7 +65,9 @@ final class Restore {
                 + "use --overwrite or --replace")
     }
 
-    /// - Parameter above: the first component of a version that the restored keys must exceed, besides their own.
+    /// Performs the restore.
+    /// - Parameter above: a ballot counter (the first component of a version). The new versions must exceed it, as well
+    ///   as the versions in the snapshot.
     func run(above: UInt64?) async throws {
         var floor = try RestoreFloor(
             target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil,
@@ -106,10 +108,10 @@ final class Restore {
                 "\(error.description). The restore stopped after \(counted(writer.counts.written, "key")), so "
                     + "transactions may be incomplete until you restore an intact copy")
         }
-        // This also finds the target's Redis databases.
+        // Planning also discovers the target's Redis databases.
         let extra: [RestoreTarget.Obsolete] = mode == .replace ? try await comparison.plan().extra : []
         try await redis?.check()
-        // The versions are raised first if possible, because a restore that fails there should change nothing.
+        // If possible, raise the versions before deleting keys, so that nothing has changed if raising them fails.
         var hasDeleted = false
         func delete() async throws {
             if !hasDeleted { try await deleteAndPause(extra) }
@@ -125,7 +127,8 @@ final class Restore {
         try await finish()
     }
 
-    /// Deletes run before writes, because on a full disk they free the space that the writes need.
+    /// Deletes the extra keys and pauses the Redis databases. Deletes run before writes, because on a full disk they
+    /// free the space that the writes need.
     private func deleteAndPause(_ extra: [RestoreTarget.Obsolete]) async throws {
         func delete(_ keys: [RestoreTarget.Obsolete]) async throws {
             try await comparison.delete(keys, counting: &writer.counts.deleted)
@@ -174,11 +177,12 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullLevel)")
         }
-        // The status must keep its reminder while a lost database is missing.
+        // If a database of a lost partition was skipped, report the restore as interrupted, so that `kv status` keeps
+        // reminding the operator to restore it.
         let unsuccessful: AuditRecord.Outcome =
             survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
         await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : unsuccessful)
-        // This comes last, because it can revoke the token that runs the restore.
+        // Restore the tokens last, because that can revoke the token that runs the restore.
         problems += await tokens.apply()
         if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }
     }

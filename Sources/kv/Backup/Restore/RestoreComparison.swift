@@ -7,7 +7,7 @@ struct RestoreComparison {
     let target: RestoreTarget
     let survey: SnapshotSurvey
     let mode: RestoreMode
-    /// `nil` if the snapshot came from a pipe and had no Redis records.
+    /// The state of the Redis databases; `nil` if the snapshot came from a pipe and had no Redis records.
     let redis: RedisRestore?
 
     /// Returns the planned changes, the existing keys that differ, and the keys that `--replace` deletes.
@@ -48,7 +48,7 @@ struct RestoreComparison {
         }
     }
 
-    /// Reads the keys back, and adds those that another client has changed to `counts`.
+    /// Reads the keys back, and records in `counts` the keys that another client has changed.
     func verify(_ counts: inout RestoreCounts, source: RestoreSource) async throws {
         func report(_ entry: ImportEntry) {
             counts.changed.add(entry.key)

@@ -22,7 +22,7 @@ struct RestoreCounts {
     var gone: Int = 0
     var deleted: Int = 0
     var rejected: Int = 0
-    /// The number of keys whose TTL an older cluster has limited.
+    /// The number of keys whose TTL was shortened to the limit of an older cluster.
     var shortened: Int = 0
     /// The existing keys that were kept.
     var different = KeySample()
@@ -39,8 +39,9 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
-    /// Stops treating writes by other clients as a failure, because that failure's advice would overwrite them.
-    /// - Returns: notes that name the affected keys.
+    /// Stops treating writes by other clients as a failure, because following that failure's advice would overwrite
+    /// those writes.
+    /// - Returns: messages that name the affected keys.
     mutating func acceptNewerWrites() -> [String] {
         let samples: [(keys: KeySample, text: String)] = [
             (exchange(&different, with: KeySample()), "that already had another value or TTL"),
@@ -51,7 +52,7 @@ struct RestoreCounts {
         }
     }
 
-    /// `nil` if the restore has succeeded.
+    /// Returns the error to exit with, or `nil` if the restore has succeeded.
     /// - Parameter others: problems that the counts do not show.
     func failure(_ mode: RestoreMode, others: [String]) -> CommandFailure? {
         var lines: [String] = []

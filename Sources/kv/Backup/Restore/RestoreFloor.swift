@@ -3,14 +3,15 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Raises the target cluster's versions above the original cluster's before a restore writes keys.
+/// Raises the target cluster's versions above the original cluster's before a restore writes keys. The new minimum
+/// ballot counter is called the version floor.
 ///
-/// This also applies if the target is the original cluster, because it may have lost its versions along with its data.
+/// This is also necessary if the target is the original cluster, which may have lost its versions along with its data.
 struct RestoreFloor {
     private static let concurrency = 16
 
     private let target: RestoreTarget
-    /// `nil` if the cluster has no floors.
+    /// The cluster's backup capabilities; `nil` if it does not support version floors.
     private let support: BackupSupport?
     private let minimum: UInt64
     /// Query parameters that record in the audit trail which keys the restore covers.
@@ -21,9 +22,9 @@ struct RestoreFloor {
     /// Whether the cluster has recorded the start of the restore.
     private(set) var isAnnounced: Bool = false
 
-    /// If the versions cannot be raised, that is a warning unless `isRequired` is set.
+    /// If the versions cannot be raised, throws if `isRequired` is set, and otherwise prints a warning.
     /// - Parameters:
-    ///   - minimum: a counter of the original that the snapshot's records may not show.
+    ///   - minimum: a ballot counter of the original cluster, which may be higher than any in the snapshot's records.
     ///   - scope: see `SnapshotSurvey.auditParameters`.
     init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool, scope: [(String, String?)] = [])
         throws(CommandFailure)
@@ -42,6 +43,7 @@ struct RestoreFloor {
         Output.note("warning: \(message)")
     }
 
+    /// Raises the versions above the ballot counter `highest`.
     /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
     mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
         var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.spaceTimeout : nil
@@ -59,7 +61,8 @@ struct RestoreFloor {
         }
     }
 
-    /// Covers all partitions, because keys that are not in the snapshot, such as released locks, also had versions.
+    /// Raises the versions of every partition, because keys that are not in the snapshot, such as released locks, also
+    /// had versions.
     private mutating func raiseAll(above highest: UInt64) async throws {
         guard let support else { return }
         guard support.mayRaiseVersions else { return await announce() }
@@ -68,7 +71,8 @@ struct RestoreFloor {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
         }
         guard wanted > floor else { return }
-        // Snapshot headers record the counter of partition 0, so it must not lag after an interrupted restore.
+        // Raise partition 0 first. Snapshot headers record its counter, so it must not lag after an interrupted
+        // restore.
         try await Self.raise(0, to: wanted, target, scope: scope)
         isAnnounced = true
         try await withThrowingTaskGroup(of: Void.self) { [target] group in
@@ -81,14 +85,16 @@ struct RestoreFloor {
         floor = wanted
     }
 
-    /// Servers recognize the start of a restore by its request for partition 0, even if they reject that request.
+    /// Records the start of the restore in the cluster, without raising versions. Servers recognize the start by the
+    /// request for partition 0, even if they reject that request.
     private mutating func announce() async {
         guard !isAnnounced else { return }
         isAnnounced = true
         _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: scope)
     }
 
-    /// Releases before 0.5.0 reject the scope, and record a restore of all keys without it.
+    /// Sends the request, and repeats it without `scope` if it is rejected. Releases before 0.5.0 reject the scope, and
+    /// then record a restore of all keys.
     private static func post(_ path: String, _ client: CommandClient, scope: String) async throws(CommandFailure)
         -> ServerResponse
     {
@@ -98,8 +104,8 @@ struct RestoreFloor {
         }
     }
 
-    /// A slow request fails only after every node has tried it, and does not report the cause. Probes for a full disk
-    /// therefore run concurrently.
+    /// Raises one partition's versions, and concurrently probes for a full disk. The probe is needed because a slow
+    /// request fails only after every node has tried it, and does not report the cause.
     private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
         async throws
     {
@@ -117,7 +123,7 @@ struct RestoreFloor {
         }
     }
 
-    /// The request is idempotent, so an unknown outcome can be retried.
+    /// Sends the request with retries. It is idempotent, so an unknown outcome can be retried too.
     private static func request(_ partition: Int, _ counter: UInt64, _ client: CommandClient, scope: String)
         async throws
     {

@@ -1,7 +1,7 @@
 import KVEssentials
 import KVSnapshot
 
-/// The frames of a snapshot. A pipe can be read only once, unless its remainder is kept in a temporary file.
+/// Reads the frames of a snapshot. A pipe can be read only once, unless its remainder is spooled to a temporary file.
 final class RestoreSource {
     private final class Feed {
         let input: SnapshotInput
@@ -28,7 +28,7 @@ final class RestoreSource {
     }
 
     var head: SnapshotHead { reader.head }
-    /// `nil` until the current pass has verified the whole snapshot.
+    /// The snapshot's trailer; `nil` until the current pass has verified the whole snapshot.
     var end: SnapshotEnd? { reader.end }
     var canRewind: Bool { start != nil || feed.input.canRewind }
 
@@ -44,7 +44,8 @@ final class RestoreSource {
         (pending, reader) = (start.frame, start.reader)
     }
 
-    /// Lets `rewind` return to `frame`, which must be the last one that was read.
+    /// Spools the rest of a pipe to a temporary file, so that `rewind` can return to `frame`, which must be the last
+    /// frame that was read.
     func keep(from frame: [SnapshotRecord] = []) throws {
         guard !canRewind else { return }
         let spool: FileDescriptor

@@ -35,7 +35,7 @@ struct RestoreTarget: Sendable {
     let client: CommandClient
     let store: StoreClient
     let name: String
-    /// `nil` below cluster level 8.
+    /// The cluster's backup capabilities; `nil` below cluster level 8.
     let support: BackupSupport?
     let temporaryDirectory: String
     let options: TargetOptions
@@ -44,7 +44,8 @@ struct RestoreTarget: Sendable {
         self.options = options
         self.temporaryDirectory = temporaryDirectory
         client = options.client()
-        // A wrong address must not look like a temporarily busy cluster.
+        // Send one request without retries first, so that a wrong address does not look like a temporarily busy
+        // cluster.
         name = try await client.document("/health", as: ClusterNameDocument.self).cluster
         support = try await BackupSupport.fetch(from: client)
         store = try await client.store()
@@ -52,7 +53,7 @@ struct RestoreTarget: Sendable {
 
     var hasFullLevel: Bool { support?.level ?? 0 >= Self.fullLevel }
 
-    /// Visits the keys with a prefix. It uses the pages of backups, because JSON can make a value six times as long.
+    /// Visits the keys with a prefix. Uses the binary backup pages, because JSON can make a value six times as long.
     func scan(_ prefix: [UInt8], _ visit: (Stored) -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
         let retry = Retry(for: .seconds(60))
@@ -99,7 +100,8 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// Returns `false` if the key has been written since it was listed. It is then kept.
+    /// Deletes a key, unless it has been written since it was listed.
+    /// - Returns: `false` if the key was kept for that reason.
     func delete(_ stored: Obsolete) async throws -> Bool {
         let key: String = stored.key.description
         var version: KVProtocols.Version = stored.version
@@ -115,7 +117,7 @@ struct RestoreTarget: Sendable {
             else {
                 return false
             }
-            // A failover can change the version alone.
+            // A failover can change the version without a write.
             version = current.version
             throw CommandFailure(.preconditionFailed, "another client keeps changing it", isTransient: true)
         }
@@ -130,7 +132,8 @@ struct RestoreTarget: Sendable {
                 guard error.kind == .conflict else { throw error }
             }
         }
-        // The client retries a full disk until its timeout, but a slow link may need all of that time.
+        // Try a short timeout first, because the client retries on a full disk until its timeout. Then use the full
+        // timeout, which a slow link may need.
         do { try await send(through: store.withTimeout(min(store.timeout, .seconds(1)))) } catch {
             guard CommandFailure(error).isTransient, !CommandFailure(error).isDiskFull else { throw error }
             try await send(through: store)
@@ -157,14 +160,15 @@ struct RestoreTarget: Sendable {
         try await retrying(key) { try await probe("\(key)/probe") }
     }
 
-    /// Why the cluster rejects a value of this size; `nil` if it does not.
+    /// Returns the reason why the cluster rejects a value of this size, or `nil` if it accepts the size.
     func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
         try await retrying(size.key) {
             do throws(StoreError) {
                 try await probe(size.key.description, length: size.length)
             } catch {
                 if error.kind == .invalid { return error.message }
-                // A dry run needs no write permission, and a node checks the size before its free space.
+                // Ignore a lack of permission, because a dry run does not need write permission. Ignore a full disk
+                // too, because a node checks the value's size before its free space.
                 guard error.kind == .refused || CommandFailure(error).isDiskFull else { throw error }
             }
             return nil
@@ -180,7 +184,8 @@ struct RestoreTarget: Sendable {
         return responses
     }
 
-    /// Like `map`. After an error, the requests in flight still finish and reach `done`, so that counts stay accurate.
+    /// Like `map`, but passes each result to `done`. After an error, the requests in flight still finish and reach
+    /// `done`, so that counts stay accurate.
     static func each<Item: Sendable, Response: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response, done: (Item, Response) -> Void
     ) async throws {

@@ -2,7 +2,7 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Writes the records of a snapshot, and marks in the index those that the target will not have.
+/// Writes the records of a snapshot, and updates the index for each record that the target will not have.
 final class RestoreWriter {
     var counts = RestoreCounts()
     private let survey: SnapshotSurvey
@@ -20,8 +20,9 @@ final class RestoreWriter {
 
     func endProgress() { bar.end() }
 
-    /// Writes each key separately, because transactions have lower limits, and older clusters have none.
-    /// - Parameter redis: `nil` while a pipe is streamed, which ends at its first Redis record.
+    /// Writes a frame with one request per key, because transactions have lower limits, and older clusters do not
+    /// support them.
+    /// - Parameter redis: `nil` while a pipe is streamed. Streaming ends at the first Redis record.
     func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
         let now: UInt64 = WallClock.milliseconds()
         var (entries, replies): ([ImportEntry], [ImportEntry]) = ([], [])
@@ -52,7 +53,8 @@ final class RestoreWriter {
         bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
     }
 
-    /// A listener's existing record is never replaced, because reverting it could apply a resent batch twice.
+    /// Writes the deduplication records that are absent. A listener's existing record is never replaced, because
+    /// reverting it could apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
         let keeping = ImportWriter(
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
@@ -81,7 +83,7 @@ final class RestoreWriter {
         survey.index.ignore(entry.key)
         guard let record = RedisRecord(entry) else { return }
         if record.role == .structure { counts.corrupt.insert(record.database) }
-        // The old value may need pages that are about to be deleted.
+        // Treat the key as extra, so that it is deleted. Its old value may need pages that are about to be deleted.
         if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }
     }
 }

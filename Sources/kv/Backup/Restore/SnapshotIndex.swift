@@ -17,7 +17,7 @@ struct SnapshotIndex {
         var lastScan: UInt32 = 0
     }
 
-    /// A key that expires this soon may be gone, because the cluster's clock can be ahead.
+    /// A key that expires within this time may already be gone, because the cluster's clock can be ahead.
     private static let clockToleranceMilliseconds: UInt64 = 60_000
 
     private let isExpiryExact: Bool

@@ -28,7 +28,7 @@ final class SnapshotSurvey {
     var index: SnapshotIndex
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
-    /// The databases that were saved in the middle of a restore. They are left unchanged in the target.
+    /// The databases that were being restored when the snapshot was saved. They are left unchanged in the target.
     private(set) var incomplete: Set<String> = []
     private var excluded: Set<String> = []
     private(set) var highestCounter: UInt64 = 0
@@ -42,13 +42,13 @@ final class SnapshotSurvey {
         index = SnapshotIndex(isExpiryExact: isExpiryExact)
     }
 
-    /// The keys of this restore, as parameters for the audit trail.
+    /// The partitions and prefix that the restore covers, as parameters for the audit trail.
     var auditParameters: [(String, String?)] {
         [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
     }
 
-    /// A restore of lost partitions runs alongside clients that have written since the recovery, and keeps those
-    /// writes.
+    /// Whether writes that are newer than the snapshot are expected. A restore of lost partitions runs alongside
+    /// clients that have written since the recovery, and keeps their writes.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
@@ -68,7 +68,7 @@ final class SnapshotSurvey {
         try exclude(databases: incomplete, of: source)
     }
 
-    /// Leaves these Redis databases unchanged in the target.
+    /// Excludes Redis databases from the restore, so that they stay unchanged in the target.
     func exclude(databases names: Set<String>, of source: RestoreSource) throws {
         guard !names.isEmpty else { return }
         excluded.formUnion(names)

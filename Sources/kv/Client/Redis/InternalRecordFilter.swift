@@ -22,12 +22,13 @@ struct InternalRecordFilter: Sendable {
         return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.isGenerated
     }
 
-    /// Moves a cursor that is among internal records past their section, which may have millions of them.
+    /// Advances a cursor past the section of internal records that it points into, because a section may have millions
+    /// of records.
     static func skipping(_ cursor: String) -> String {
         guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isGenerated,
             let section = name.section
         else { return cursor }
-        // Generated names start with a hexadecimal digit.
+        // Generated names start with a hexadecimal digit, so "g" sorts after all of them.
         return KeyReader.cursor(after: name.database + section.rawValue + "g")
     }
 

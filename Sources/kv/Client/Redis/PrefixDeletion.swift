@@ -13,7 +13,7 @@ struct PrefixDeletion {
         self.prefix = prefix
     }
 
-    /// Returns the number of keys that were deleted, or would be.
+    /// Deletes the keys, and returns the number that were deleted, or would be in a dry run.
     mutating func run(isDryRun: Bool) async throws -> Int {
         let name: RedisRecordName? = RedisRecordName(prefix)
         if let name, name.selectsInternalRecords,
@@ -36,8 +36,8 @@ struct PrefixDeletion {
 
     private func request(_ prefix: String) -> PrefixRequest { PrefixRequest(reader: reader, prefix: prefix) }
 
-    /// Returns `nil` if a partition cannot be listed. Full disks can cause that, and a prefix delete is then the way to
-    /// free space. If a partition is unavailable for any other reason, the delete itself fails.
+    /// Runs `body`, and returns `nil` if a partition cannot be listed. Full disks can cause that, and a prefix delete
+    /// is then the way to free space. If a partition is unavailable for any other reason, the delete itself fails.
     private func ignoringNoQuorum<Value>(_ body: () async throws -> Value) async throws -> Value? {
         do { return try await body() } catch let failure as CommandFailure where failure.code == .noQuorum {
             return nil
@@ -55,7 +55,7 @@ struct PrefixDeletion {
         do {
             guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
         } catch let failure as CommandFailure where failure.status == 403 {
-            // The token does not cover the pages, so only the values can show whether there are any.
+            // The token may not list the pages, so only the scan of the values below can find large collections.
         }
         var count: Int = 0
         defer { deleted += count }
@@ -65,7 +65,8 @@ struct PrefixDeletion {
         }
     }
 
-    /// Deletes the Redis keys first, so that an interruption leaves no collection without its pages.
+    /// Deletes a whole database. The Redis keys go before the internal records, so that an interruption leaves no
+    /// collection without its pages.
     private mutating func delete(database: String) async throws {
         deleted += try await request(database).delete(
             all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))
@@ -74,7 +75,8 @@ struct PrefixDeletion {
         }
     }
 
-    /// A collection that was written during the delete may have lost its pages or its head.
+    /// Throws if a large collection or a page remains. A collection that was written during the delete may have lost
+    /// its pages or its head record.
     private func requireNoCollections(in database: String) async throws {
         var remains: Bool = try await databases.hasPages(database)
         try await databases.largeCollections(database, after: RedisDatabases.endOfInternalRecords(database)) { _ in

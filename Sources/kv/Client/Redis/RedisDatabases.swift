@@ -1,9 +1,10 @@
 import KVClient
 import KVDocuments
 
-/// Finds Redis databases by their records, because the HTTP API does not know them.
+/// Finds Redis databases by their records, because the HTTP API has no notion of them.
 struct RedisDatabases: Sendable {
-    /// Enough for the header of a head whose key was not truncated.
+    /// How many bytes of each value a listing returns. This covers the header of a collection's head record, unless its
+    /// key was truncated.
     private static let previewBytes: Int = 64
 
     let reader: KeyReader
@@ -11,7 +12,7 @@ struct RedisDatabases: Sendable {
     /// A key that sorts after the internal records of a database, and before its Redis keys.
     static func endOfInternalRecords(_ database: String) -> String { database + "!\u{10FFFF}" }
 
-    /// Whether there are internal records under the hash tag.
+    /// Whether there are internal records under the database's hash tag.
     func exists(_ database: String) async throws -> Bool {
         var isFound: Bool = false
         try await reader.scan(database + "!", limit: 100) { page in
@@ -37,12 +38,12 @@ struct RedisDatabases: Sendable {
         return isFound
     }
 
-    /// The databases that start with the prefix.
+    /// The databases whose hash tags start with the prefix.
     func covered(by prefix: String) async throws -> [String] {
         guard RedisRecordName.mayCoverDatabases(prefix) else { return [] }
         if RedisRecordName(prefix) != nil { return try await exists(prefix) ? [prefix] : [] }
         var found: [String] = []
-        // The server skips over a group, so this does not read the internal records.
+        // The server skips the keys that the delimiter groups, so this does not read the internal records.
         try await reader.scan(prefix.isEmpty ? "{" : prefix, [("delimiter", "}!")]) { page in
             for group in page.prefixes {
                 guard let database = RedisRecordName(group)?.database, group == database + "!" else { continue }

@@ -12,7 +12,7 @@ struct RedisRecordName: Hashable, Sendable {
 
     private static let maximumNameLength: Int = 32
 
-    /// `{NAME}`
+    /// The database's key prefix, `{NAME}`.
     let database: String
     private let rest: ArraySlice<UInt8>
 
@@ -30,7 +30,7 @@ struct RedisRecordName: Hashable, Sendable {
         rest = key[(name.endIndex + 1)...]
     }
 
-    /// Whether whole databases can start with the prefix.
+    /// Whether the prefix can cover a whole database.
     static func mayCoverDatabases(_ prefix: String) -> Bool {
         if let name = RedisRecordName(prefix) { return name.rest.isEmpty }
         return prefix.isEmpty || prefix.utf8.first == UInt8(ascii: "{") && prefix.utf8.dropFirst().allSatisfy(isInName)
@@ -60,7 +60,7 @@ struct RedisRecordName: Hashable, Sendable {
             && zip(numbers, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
     }
 
-    /// The tree ID and number of a page.
+    /// The tree ID and page number, if the name is that of a page.
     var page: (tree: UInt64, number: Int)? {
         guard section == .pages, isGenerated else { return nil }
         let texts: [String] = numbers.map { String(decoding: $0, as: UTF8.self) }
@@ -76,12 +76,12 @@ struct RedisRecordName: Hashable, Sendable {
         return digits.count == 16 || UInt8(text).map({ $0 < 16 }) == true ? "\(database)\(text)/" : nil
     }
 
-    /// As a prefix: whether it can match internal records, but no Redis keys.
+    /// Whether the name, used as a prefix, can match internal records but no Redis keys.
     var selectsInternalRecords: Bool {
         !rest.isEmpty && (section != nil || Section.allCases.contains { $0.rawValue.utf8.starts(with: rest) })
     }
 
-    /// As a prefix: whether it can match Redis keys, but no internal records.
+    /// Whether the name, used as a prefix, can match Redis keys but no internal records.
     var selectsValues: Bool { space != nil || 1...16 ~= rest.count && rest.allSatisfy(Self.isHexadecimal) }
 
     private var numbers: [ArraySlice<UInt8>] {

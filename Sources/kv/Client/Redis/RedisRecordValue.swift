@@ -4,7 +4,8 @@ import KVProtocols
 import KVRedisCommands
 #endif
 
-/// Decodes the values of Redis databases. A binary without the Redis trait finds no collections in them.
+/// Decodes the values of Redis databases. A binary that was built without the Redis package trait recognizes no
+/// collections.
 enum RedisRecordValue {
     /// Whether the value has the header of a collection or an internal record.
     static func hasEnvelope(_ value: [UInt8]) -> Bool {
@@ -12,7 +13,7 @@ enum RedisRecordValue {
     }
 
     #if Redis
-    /// The ID of a collection's pages, if it has any.
+    /// The ID of the tree that holds a collection's pages; `nil` if it has no pages.
     static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.tree(ofHead: value) }
 
     static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? {
@@ -31,7 +32,8 @@ enum RedisRecordValue {
             == true
     }
 
-    /// The contribution of a head or page to the balance of its tree. The balance of a complete tree is 0.
+    /// The contribution of a head record or page to its tree's balance, a checksum that adds up to 0 if the tree is
+    /// complete.
     static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.balance(ofPage: page.number, value) ?? 1) }
         return tree(ofHead: value).map { ($0, StoredLinks.balance(ofHead: value) ?? 1) }

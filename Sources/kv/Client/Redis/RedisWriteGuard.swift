@@ -23,8 +23,10 @@ struct RedisWriteGuard: Sendable {
         }
     }
 
+    /// Throws if a write to the key would corrupt a Redis database or leak pages.
     /// - Parameters:
-    ///   - value: the new value. A copy of a head would share its pages with the original.
+    ///   - value: the new value. It must not be a collection's head record, because the copy would share its pages with
+    ///     the original.
     ///   - replaces: whether the write can replace or delete the current value, or make it expire.
     func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
         try await rejectInternalRecord(key)
@@ -41,7 +43,8 @@ struct RedisWriteGuard: Sendable {
     }
 
     /// Deletes a collection that has pages, and leaves a task for its database's leader to reclaim them.
-    /// - Returns: `false` if the key is anything else or has another version, in which case nothing was deleted.
+    /// - Returns: `false` if the key is not such a collection or has another version, in which case nothing was
+    ///   deleted.
     func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
         guard RedisRecordName(key)?.space != nil else { return false }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeout)
@@ -63,12 +66,13 @@ struct RedisWriteGuard: Sendable {
             guard let entry = try await reader.get(key) else { return nil }
             return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
         } catch let failure as CommandFailure where ["storage_failed", "damaged"].contains(failure.problemCode) {
-            // Only a write can replace a record that has no intact replica.
+            // Allow the write, because nothing else can replace a record that has no intact replica.
             return nil
         }
     }
 
-    /// The comparison matters: after a RENAME, the task would free the pages of the renamed collection.
+    /// Atomically deletes the key and writes the reclaim task. The version comparison is essential: after a concurrent
+    /// RENAME, the task would free the pages of the renamed collection.
     private func commit(deleting key: String, version: String, _ task: (key: Key, value: [UInt8])) async throws -> Bool
     {
         let transaction: TransactionDocument = TransactionDocument(

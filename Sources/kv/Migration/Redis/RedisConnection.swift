@@ -18,7 +18,7 @@ extension Bytes {
 
 /// A connection to a Redis server. The commands of concurrent tasks are pipelined.
 struct RedisConnection: Sendable {
-    /// A write may or may not take effect.
+    /// Thrown when a write may or may not take effect.
     struct OutcomeUnknown: Error {}
 
     /// An error reply, or a reply of the wrong form.
@@ -41,7 +41,7 @@ struct RedisConnection: Sendable {
             let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
             // A certificate for an IP address is checked against the socket's address.
             let name = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
-            // The handler is kept from the start, because a failed handshake removes it from the channel.
+            // Keep a reference to the handler now, because a failed handshake removes it from the channel.
             connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: url.address.host, port: url.address.port) { channel in
                     channel.eventLoop.makeCompletedFuture {
@@ -77,8 +77,8 @@ struct RedisConnection: Sendable {
         return results
     }
 
-    /// Returns a reply for each command. Repeats them after `LOADING` or `ABORTED`, which mean that they were not
-    /// applied. The commands must therefore be one write, one transaction or only reads.
+    /// Returns a reply for each command. Repeats the commands after a `LOADING` or `ABORTED` error, which means that
+    /// they were not applied. The commands must therefore be one write, one transaction or only reads.
     /// - Parameter budget: the size in bytes over which a reply becomes `RedisReplyParser.oversized`.
     func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
         let deadline = ContinuousClock.now + Self.retryTimeout
@@ -112,7 +112,7 @@ struct RedisConnection: Sendable {
     }
 
     private func authenticate() async throws {
-        // PING shows whether the other side is a Redis server at all, before it is given the password.
+        // Send PING first, so that the password goes only to a Redis server.
         let greeting: Reply
         do { greeting = try await send([RedisCommand("PING")], budget: 1 << 20)[0] } catch let failure as CommandFailure
         {
@@ -125,7 +125,7 @@ struct RedisConnection: Sendable {
         }
         let words = ["AUTH", url.user, password].compactMap { $0.map { Bytes($0) } }
         guard let code = try await send([words], budget: 1 << 20)[0].errorCode else { return }
-        // The text of the error may quote the password.
+        // Do not print the server's error, because it may quote the password.
         let cause = code == "WRONGPASS" ? "the user name, password or token is wrong" : "it may not use passwords"
         throw CommandFailure(.error, "cannot authenticate at \(url): \(cause)")
     }

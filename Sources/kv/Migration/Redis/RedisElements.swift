@@ -3,14 +3,16 @@ import KVRedisCommands
 
 /// Consecutive elements of a Redis value, with the commands that read, write and compare them.
 struct RedisElements: Sendable {
-    /// These keep a write well within the limits of one command, even if each element changes other pages.
+    /// The limits of a chunk. They keep a write well within the limits of one command, even if each element changes
+    /// different pages.
     static let maximumCount = 500
     static let maximumBytes = 1 << 20
 
     let type: ValueType
-    /// Each is a value, a field and value, a member and score, or a stream ID followed by fields and values.
+    /// The elements. Each is a value, a field and value, a member and score, or a stream ID followed by fields and
+    /// values.
     let elements: [[Bytes]]
-    /// The number of elements before these.
+    /// The index of the first element in the whole value.
     let offset: Int
 
     var size: Int { elements.reduce(0) { $0 + Self.size(of: $1) } }
@@ -45,7 +47,7 @@ struct RedisElements: Sendable {
         }
     }
 
-    /// Reads the counterparts of these elements in another server's value.
+    /// The command that reads the corresponding elements on another server.
     func lookup(in key: Bytes) -> RedisCommand {
         let names = elements.compactMap(\.first)
         return switch type {
@@ -59,7 +61,7 @@ struct RedisElements: Sendable {
         }
     }
 
-    /// - Parameter reply: the reply to `lookup`.
+    /// Whether the reply to `lookup` has the same elements.
     func match(_ reply: Reply) throws -> Bool {
         guard reply != RedisReplyParser.oversized else { return false }
         try reply.requireSuccess()

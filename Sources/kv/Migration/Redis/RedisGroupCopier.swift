@@ -3,8 +3,8 @@ import KVRedisCommands
 
 /// Copies and compares the parts of a stream other than its entries: counters, groups, consumers and pending entries.
 ///
-/// A group's position is read before its pending entries. A job that the source delivers in between is therefore
-/// delivered again, and never skipped.
+/// A group's position is read before its pending entries. An entry that the source delivers between the two reads is
+/// therefore delivered again, and never skipped.
 struct RedisGroupCopier: Sendable {
     private typealias Fields = [Bytes: Reply]
 
@@ -26,14 +26,14 @@ struct RedisGroupCopier: Sendable {
         var state: [Bytes] { [id, consumer, Bytes(decimal: deliveries)] }
     }
 
-    /// XINFO STREAM includes two entries.
+    /// The size limit for replies. It is large because XINFO STREAM includes two stream entries.
     private static let replyBytes: Int = RedisValueReader.Budget.large.rawValue
 
     let source: RedisConnection
     let target: RedisConnection
     let key: Bytes
 
-    /// Why groups cannot be copied, and whether the stream may have any; `nil` if they can.
+    /// Returns why groups cannot be copied, and whether the stream may have any; `nil` if they can be copied.
     func obstacle() async throws -> (cause: String, mayHaveGroups: Bool)? {
         let groups: Reply = try await source.call(RedisCommand("XINFO", Bytes("GROUPS"), key), budget: Self.replyBytes)
         guard groups.errorCode == nil else { return ("the source rejects XINFO", true) }
@@ -42,7 +42,8 @@ struct RedisGroupCopier: Sendable {
         return ("upgrade the cluster and run `kv upgrade finish` first", groups != .array([]))
     }
 
-    /// - Parameter temporary: has the stream's `length` entries, or does not exist if there are none.
+    /// Copies the counters and groups to a temporary key.
+    /// - Parameter temporary: already holds the stream's `length` entries, or does not exist if there are none.
     func copy(to temporary: Bytes, length: Int64) async throws {
         let stream: Fields = try Self.fields(await info(at: source, "STREAM"))
         // Redis has had these counters since 7.0.
@@ -100,7 +101,8 @@ struct RedisGroupCopier: Sendable {
         return true
     }
 
-    /// XCLAIM cannot recreate a pending entry whose stream entry was deleted, so only those may be missing.
+    /// Whether the pending entries match. XCLAIM cannot recreate a pending entry whose stream entry was deleted, so
+    /// only such entries may be missing from `copies`.
     private func agree(_ originals: [Pending], _ copies: [Pending]) async throws -> Bool {
         let copied: Set<Bytes> = Set(copies.map(\.id))
         guard originals.filter({ copied.contains($0.id) }).map(\.state) == copies.map(\.state) else { return false }
@@ -122,7 +124,8 @@ struct RedisGroupCopier: Sendable {
         try await server.call(RedisCommand("XINFO", Bytes(subject), key) + arguments, budget: Self.replyBytes)
     }
 
-    /// Reads one page. For a bounded range it requests one more entry, which reveals any surplus entries.
+    /// Reads one page of pending entries. For a bounded range it requests one more entry, which reveals any surplus
+    /// entries.
     private func pending(at server: RedisConnection, _ group: Bytes, from start: Bytes, through end: Bytes? = nil)
         async throws -> [Pending]
     {
@@ -139,7 +142,8 @@ struct RedisGroupCopier: Sendable {
         }
     }
 
-    /// `nil` after the last page. Pages overlap by one entry, because exclusive ranges would need Redis 6.2.
+    /// The start ID of the next page; `nil` after the last page. Pages overlap by one entry, because exclusive ranges
+    /// would need Redis 6.2.
     private static func start(after page: [Pending]) -> Bytes? {
         page.count < RedisElements.maximumCount ? nil : page.last?.id
     }

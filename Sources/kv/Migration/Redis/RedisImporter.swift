@@ -4,10 +4,11 @@ import KVSystem
 
 /// Copies the databases of a running Redis server through a Redis listener of the cluster.
 struct RedisImporter {
-    /// Not a tuple: Swift 6.3 optimizes away the first element of `do { return (a, try await b) } catch { ... }`.
+    /// The result of copying a key with the small budget. This is not a tuple, because Swift 6.3 optimizes away the
+    /// first element of `do { return (a, try await b) } catch { ... }`.
     private struct SmallCopy: Sendable {
         let key: Bytes
-        /// `nil` if the value needs the large budget.
+        /// The result; `nil` if the value needs the large budget.
         let result: RedisKeyCopier.Result?
     }
 
@@ -44,7 +45,7 @@ struct RedisImporter {
         return Int64(seconds) * 1_000 + Int64(microseconds) / 1_000 - Int64(clamping: Clocks.wallMilliseconds())
     }
 
-    /// The database in the URL, or else all that have keys.
+    /// The database number in the URL, or else all databases that have keys.
     private func databases() async throws -> [Int] {
         let reply = try await source.call(RedisCommand("INFO"))
         let lines = reply.errorCode == nil ? try reply.bytes().text.split(whereSeparator: \.isNewline) : []
@@ -60,12 +61,13 @@ struct RedisImporter {
         return try await (listed + databasesWithKeys(except: listed)).sorted()
     }
 
-    /// A listener of this store, and other servers for which counting is expensive, may omit databases from INFO.
+    /// Finds the non-empty databases that INFO did not list. This store's listeners, and other servers for which
+    /// counting is expensive, may omit databases from INFO.
     private func databasesWithKeys(except listed: [Int]) async throws -> [Int] {
         var found: [Int] = []
         for database in 0..<CommandLimits.databases where !listed.contains(database) {
             let selected: Reply = try await source.call(RedisCommand("SELECT", Bytes(decimal: database)))
-            // A server can have fewer databases, but always has the first.
+            // A server can have fewer databases, but always has database 0.
             if database > 0, selected.errorCode != nil { break }
             try selected.requireSuccess()
             let scan: RedisCommand = RedisCommand("SCAN", Bytes("0"), Bytes("COUNT"), Bytes("1"))
@@ -109,8 +111,8 @@ struct RedisImporter {
         }
     }
 
-    /// Uses a marker key, because addresses cannot show that two databases are the same: every node serves the same
-    /// data, and proxies hide servers.
+    /// Throws if the source and the target are the same database. Uses a marker key, because addresses cannot show
+    /// this: every node serves the same data, and proxies hide servers.
     private func requireDistinctDatabases() async throws {
         let marker = RedisKeyCopier.temporaryKey()
         try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporarySeconds))

@@ -4,8 +4,8 @@ import KVSystem
 
 /// Copies keys between the selected databases of two connections.
 ///
-/// A collection is built under a temporary name and then renamed, so that clients never see a part of it. After an
-/// unknown outcome, the key is compared again and gets a new temporary name; no write is simply sent twice.
+/// A collection is built under a temporary name and then renamed, so that clients never see a partial collection. After
+/// an unknown outcome, the key is compared again and gets a new temporary name; no write is blindly resent.
 struct RedisKeyCopier: Sendable {
     struct Result: Sendable {
         enum Status: Sendable {
@@ -21,33 +21,33 @@ struct RedisKeyCopier: Sendable {
     private struct Original {
         let key: Bytes
         let type: ValueType
-        /// In milliseconds since 1970 on the target's clock.
+        /// The expiry time, in milliseconds since 1970 on the target's clock.
         let expiresAt: Int64?
         let length: Int64
         let reader: RedisValueReader
-        /// For a stream, if both servers support it.
+        /// Copies the consumer groups. Set only for a stream, and only if both servers support it.
         var groups: RedisGroupCopier?
     }
 
-    /// Another client changed the key on either side.
+    /// Thrown when another client has changed the key on the source or the target.
     private struct Changed: Error {
-        /// Whether it is a list that one command can read without stalling the source.
+        /// Whether the value is a list that one command can read without stalling the source.
         var isShortList: Bool = false
     }
 
     private static let attempts = 5
     private static let shortListElements: Int = 200_000
     private static let shortListBytes: Int = 16 << 20
-    /// The temporary keys of an interrupted import expire after this long.
+    /// The TTL of temporary keys, so that an interrupted import does not leave them behind.
     static let temporarySeconds = Bytes("3600")
-    /// Latency shifts expiry times slightly.
+    /// The difference up to which two expiry times count as equal, because latency shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
 
     let source: RedisConnection
     let target: RedisConnection
     let overwrites: Bool
     let isDryRun: Bool
-    /// In bytes.
+    /// The longest string or element that the target accepts, in bytes.
     let valueLimit: Int
     /// How far the target's clock is ahead of this machine's, in milliseconds.
     let clockOffset: Int64
@@ -56,7 +56,8 @@ struct RedisKeyCopier: Sendable {
 
     static func temporaryKey() -> Bytes { Bytes("kv-import:\(String(UInt128.random(in: 0 ... .max), radix: 36))") }
 
-    /// - Throws: `RedisValueReader.OverBudget` for the small budget, and errors that stop the import.
+    /// Copies one key.
+    /// - Throws: `RedisValueReader.OverBudget` if the value exceeds the small budget, and errors that stop the import.
     func copy(_ key: Bytes, budget: RedisValueReader.Budget) async throws -> Result {
         guard key.count <= CommandLimits.keyBytes else {
             return Result(status: .failed("the key exceeds the limit of \(CommandLimits.keyBytes) bytes"))
@@ -128,7 +129,7 @@ struct RedisKeyCopier: Sendable {
             return original.type == .string ? try await writeString(original) : try await writeCollection(original)
         }
         var reader = original.reader
-        // Reading checks the sizes.
+        // A dry run still reads the value, because reading checks the size limits.
         while try await reader.next() != nil {}
         return .written
     }

@@ -2,7 +2,7 @@
 import KVRedisCommands
 import NIOCore
 
-/// Sends requests without waiting for earlier ones, and matches the replies to them in order.
+/// Sends requests without waiting for earlier replies, and matches replies to requests in order.
 final class RedisPipeline: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -19,7 +19,7 @@ final class RedisPipeline: ChannelInboundHandler {
         let description: String
     }
 
-    /// Longer than the longest `timeout_ms` of a listener.
+    /// How long to wait for data from the server. This exceeds the longest `timeout_ms` of a listener.
     private static let silenceSeconds: Int64 = 70
 
     private var context: ChannelHandlerContext?
@@ -63,7 +63,7 @@ final class RedisPipeline: ChannelInboundHandler {
             return fail(Broken(description: "the response is not in the Redis protocol"))
         }
         if waiting.isEmpty, input.readableBytes > 0 {
-            // Redis rejects a connection in this way, for example in protected mode.
+            // Redis rejects a connection with an unsolicited message, for example in protected mode.
             return fail(Broken(description: "the server sent: \(Bytes(input.readableBytesView.prefix(128)).text)"))
         }
         input.discardReadBytes()

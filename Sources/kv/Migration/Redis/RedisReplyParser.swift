@@ -7,7 +7,8 @@ import NIOCore
 struct RedisReplyParser {
     struct InvalidReply: Error {}
 
-    /// Replaces a reply over its budget. No server sends it, because an error cannot contain a line break.
+    /// The placeholder for a reply over its budget. No server can send this value, because an error cannot contain a
+    /// line break.
     static let oversized = Reply.failure("ERR the reply is too large\n")
 
     private static let maximumDepth = 8
@@ -36,7 +37,7 @@ struct RedisReplyParser {
         return nil
     }
 
-    /// The next item that has no items of its own.
+    /// Parses the next item that has no nested items. Opens any arrays that precede it.
     private mutating func nextItem(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
         while true {
             if let length = bulkBytes { return bulk(length, from: &input, keeps: usedBytes <= budget) }

@@ -3,10 +3,10 @@ import KVRedisCommands
 
 /// Reads a value from the source page by page, in bounded memory.
 struct RedisValueReader {
-    /// The value needs the larger budget.
+    /// Thrown when the value needs the large budget.
     struct OverBudget: Error {}
 
-    /// Many small values are copied concurrently, and large ones one at a time.
+    /// The size limit of a reply, in bytes. Many small values are copied concurrently, and large values one at a time.
     enum Budget: Int {
         case small = 262_144
         case large = 33_554_432
@@ -51,8 +51,8 @@ struct RedisValueReader {
         return true
     }
 
-    /// Whether the elements that were read are still the source's. Lists are read by index, so a concurrent pop or trim
-    /// shifts elements from a later page to an earlier one without changing the length.
+    /// Whether the elements that were read still match the source. Lists are read by index, so a concurrent pop or trim
+    /// can shift elements from a later page to an earlier page without changing the length.
     func isUnshifted() async throws -> Bool {
         guard type == .list, replies > 1 else { return true }
         var again: RedisValueReader = RedisValueReader(
@@ -61,7 +61,7 @@ struct RedisValueReader {
         return again.digest.finalize() == digest.finalize()
     }
 
-    /// The next chunk, which is not empty. A scan may return an element twice.
+    /// Returns the next chunk, which is never empty, or `nil` at the end. A scan may return an element twice.
     mutating func next() async throws -> RedisElements? {
         while chunks.isEmpty, let cursor {
             let reply = try await source.call(command(at: cursor), budget: budget.rawValue)
@@ -109,7 +109,7 @@ struct RedisValueReader {
         }
     }
 
-    /// Also advances the cursor.
+    /// Extracts the elements from a reply, and advances the cursor.
     private mutating func elements(in reply: Reply) throws -> [[Bytes]] {
         switch type {
         case .string:
@@ -132,7 +132,7 @@ struct RedisValueReader {
         }
     }
 
-    /// Exclusive ranges would need Redis 6.2.
+    /// The smallest stream ID after `id`. An exclusive range would need Redis 6.2.
     private static func streamID(after id: Bytes) throws -> Bytes? {
         let parts = id.text.split(separator: "-").compactMap { UInt64($0) }
         guard parts.count == 2 else { throw Reply.unexpected }

@@ -40,7 +40,8 @@ final class EntrySpool: ImportSource {
         return bytes
     }
 
-    /// Only the owner can read the file. It is unlinked immediately, so that it disappears with the process.
+    /// Creates the file, which only its owner can read. It is unlinked immediately, so that it disappears with the
+    /// process.
     private func create() throws -> UnsafeMutablePointer<FILE> {
         var path: [CChar] = Array("\(directory)/.kv-import-XXXXXX".utf8CString)
         let descriptor: Int32 = mkstemp(&path)

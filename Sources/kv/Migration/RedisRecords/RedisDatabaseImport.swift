@@ -24,7 +24,8 @@ final class RedisDatabaseImport {
         if name.section == nil { heads[tree] = entry.key }
     }
 
-    /// The first collection whose pages are missing, or were exported at a different time than its head.
+    /// The key of the first collection whose pages are missing, or were exported at a different time than its head
+    /// record.
     var incompleteCollection: Key? { heads.filter { balances[$0.key] != 0 }.values.min() }
 
     func write(_ reader: KeyReader, _ writer: ImportWriter, _ report: ImportReport) async throws {
@@ -41,7 +42,8 @@ final class RedisDatabaseImport {
                     + "databases, import from a redis:// URL")
         }
         let problems: Int = report.failed + report.different
-        // In this order, clients never see a head without its pages, and no task precedes its owner.
+        // In this order, clients never see a head record without its pages, and no reclaim task is written before the
+        // record that it refers to.
         for var spool in [structure, values, tasks] {
             try await Importer.run(&spool, writer, report)
             guard spool !== structure || report.failed + report.different == problems else {
@@ -50,7 +52,8 @@ final class RedisDatabaseImport {
         }
     }
 
-    /// A stored record that the input does not have. An interrupted import leaves none, so it can be resumed.
+    /// Returns the key of a stored record that is not in the input. An interrupted import leaves no such record, so it
+    /// can be resumed.
     private func foreignRecord(_ reader: KeyReader) async throws -> String? {
         try await Retry(for: .seconds(30)).run(explanation: { $0 }) {
             var found: String?

@@ -5,16 +5,16 @@ import KVProtocols
 /// Keeps an import from corrupting a Redis database, or from writing keys that its clients cannot see.
 ///
 /// Redis values that are stored as a single record can be added to an existing database. Once the input has records
-/// that refer to each other, the rest of their database is held back for `RedisDatabaseImport`.
+/// that refer to each other, the rest of their database is deferred to `RedisDatabaseImport`.
 struct RedisImportGuard: ImportSource {
-    /// A database in the cluster.
+    /// The state of a database in the target cluster.
     private struct Stored {
         var root: [UInt8]?
         var hasPages: Bool = false
     }
 
-    /// An input with more hash tags than this belongs to an application, and a request for each tag would slow the
-    /// import down.
+    /// The maximum number of hash tags to inspect. If an input has more, they belong to an application rather than to
+    /// Redis databases, and a request for each tag would slow the import down.
     private static let maximumInspections: Int = 1_000
 
     private(set) var source: ExportReader
@@ -31,7 +31,7 @@ struct RedisImportGuard: ImportSource {
         self.overwrites = overwrites
     }
 
-    /// The databases that were held back. They are complete once `next` has returned `nil`.
+    /// The databases that were deferred. They are complete once `next` has returned `nil`.
     var deferred: [RedisDatabaseImport] { held.sorted { $0.key < $1.key }.map(\.value) }
 
     mutating func next() async throws -> ImportItem? {
@@ -86,7 +86,7 @@ struct RedisImportGuard: ImportSource {
                     root: try await databases.root(of: database),
                     hasPages: overwrites ? try await databases.hasPages(database) : false)
             } catch let failure as CommandFailure where failure.status == 403 {
-                // A token for a narrower prefix cannot see whether the hash tag belongs to a database.
+                // A token for a narrower prefix cannot check whether the hash tag belongs to a database.
                 return Stored()
             }
         }

@@ -1,14 +1,14 @@
 import KVProtocols
 import KVSnapshot
 
-/// Replaces the listed records of a Redis database with a point-in-time scan. A listing reads the pages of a collection
-/// long before its head, so the two would not match if a client wrote in between.
+/// Exports a Redis database from a point-in-time scan instead of from the listing. A listing reads the pages of a
+/// collection long before its head record, so they would not match if a client wrote in between.
 struct RedisRecordExport {
     private let reader: KeyReader
     private let prefix: String
     private let temporaryDirectory: String
     private var lastListed: Key?
-    /// The database whose records have been exported, so that the rest of its listing is dropped.
+    /// The database that was last exported from a scan. Its remaining entries in the listing are dropped.
     private var scanned: String?
 
     init(_ reader: KeyReader, prefix: String, temporaryDirectory: String) {
@@ -53,7 +53,8 @@ struct RedisRecordExport {
             try Self.requireNoWriteSet(in: pages, of: name.database)
             return pages
         }
-        // Concurrent writes change the order of a scan, and an import must see the internal records first.
+        // Make two passes, because an import must see the internal records first, and concurrent writes change the
+        // order of a scan.
         let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
         for isInternal in [true, false] {
             try pages.replay { page in
@@ -64,7 +65,8 @@ struct RedisRecordExport {
         }
     }
 
-    /// An import checks that each collection is complete, which it is not while a large command is applied.
+    /// Throws a transient failure while a large command is being applied. Collections can then be incomplete, which an
+    /// import would reject.
     private static func requireNoWriteSet(in pages: PageSpool, of database: String) throws {
         let root: Key = RedisRecord.root(of: database)
         try pages.replay { page in
@@ -78,7 +80,8 @@ struct RedisRecordExport {
         }
     }
 
-    /// `nil` for a record that was already exported, or that a copy does not need.
+    /// Converts a scanned record to an entry. Returns `nil` if it was already exported, or if an import does not need
+    /// it.
     private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
         guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
         if name.section == .deduplication || name.section == .writeSets, name.isGenerated { return nil }
