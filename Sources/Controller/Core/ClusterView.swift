@@ -14,7 +14,7 @@ struct LeaderReport: Hashable, Sendable {
 /// A read-only snapshot of the stored state and the nodes' liveness. Creating one is O(1).
 struct ClusterView {
     let settings: ControllerSettings
-    /// Monotonic milliseconds.
+    /// The current time, in monotonic milliseconds.
     let now: Int
     let startedAt: Int
     let state: ControllerState
@@ -25,12 +25,12 @@ struct ClusterView {
     let blockages: [NodeID: NodeMonitor.Blockage]
     /// The time at which each missing link between live nodes was first noticed.
     let missingLinks: [PeerLink: Int]
-    /// Present in the view of a `Standby`.
+    /// Non-nil only in the view that a `Standby` creates.
     let standbyContext: StandbyContext?
 
     // MARK: Nodes and partitions
 
-    /// The name of a member or of a former one.
+    /// The name of a current or former member.
     func name(of node: NodeID) -> String {
         state.nodes.first { $0.id == node }?.name ?? state.former.first { $0.id == node }?.name ?? "node \(node)"
     }
@@ -47,7 +47,7 @@ struct ClusterView {
         state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.dropped(named: name) != nil)
     }
 
-    /// Whether the node joined with `kv node --join`. The stored settings can be those of such a node.
+    /// Whether the node joined with `kv node --join`. The stored settings may have come from such a node.
     func isJoined(_ node: NodeInfo) -> Bool {
         node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
     }
@@ -102,8 +102,8 @@ struct ClusterView {
         return leaders
     }
 
-    /// Whether the node's data belongs to another cluster. A node without a map has no data, so it is not foreign. This
-    /// exception does not apply to binaries of cluster level 5, because they would delete their data.
+    /// Whether the node's data belongs to another cluster. A node without a map has no data, so it is not foreign,
+    /// unless it runs a binary of cluster level 5: such a binary would delete its data.
     func isForeign(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
@@ -124,7 +124,7 @@ struct ClusterView {
             + (isCutOff(node) ? [Self.isolation] : [])
     }
 
-    /// The node's own reasons, followed by the conditions that only the controller knows.
+    /// The health reasons that the node reports, followed by the conditions that only the controller knows.
     func healthReasons(of node: NodeID) -> [String] {
         let own = reports[node]?.health.reasons ?? []
         return own + conditions(of: node).map(\.message).filter { !own.contains($0) }
@@ -134,7 +134,7 @@ struct ClusterView {
         reports[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
     }
 
-    /// Whether the node is live but can contribute to no write quorum.
+    /// Whether the node is live but cannot contribute to any write quorum.
     func isUnresponsive(_ node: NodeID) -> Bool {
         conditions(of: node).contains { [.diskStalled, .eventLoopBlocked, .isolated].contains($0.code) }
     }
@@ -175,8 +175,8 @@ struct ClusterView {
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
-    /// The live nodes whose link to this node keeps breaking. Both ends must report that, and a restarted node does
-    /// not.
+    /// The live nodes whose link to this node keeps breaking. Both ends must report the link as unstable, which a
+    /// restarted node does not do.
     func unstablePeers(of node: NodeID) -> [NodeID] {
         guard let peers = reports[node]?.unstable, detector.isLive(node) else { return [] }
         return peers.filter { detector.isLive($0) && reports[$0]?.unstable?.contains(node) == true }

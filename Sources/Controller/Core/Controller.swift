@@ -12,7 +12,7 @@ public actor Controller {
     private var isStopping = false
     private let executor: QueueExecutor
     private let published: PublishedMap
-    /// Describes the cluster while this separate controller is blocked.
+    /// Reports the cluster's status while the queue of this separate controller is blocked.
     nonisolated package let standby: StandbyController?
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -56,8 +56,9 @@ public actor Controller {
     /// Whether `retire` has succeeded on this data directory.
     package var isRetired: Bool { core.isRetired }
 
-    /// Permanently hands the state to the nodes, which then elect an embedded controller. Durable on return, but this
-    /// process must keep running until a node has received the new map. Repeating it is harmless.
+    /// Permanently transfers the state to the nodes, which then elect an embedded controller. The change is durable on
+    /// return, but this process must keep running until a node has received the new map. Repeating the call is
+    /// harmless.
     /// - Throws: `ControllerError`: `.conflict` during an upgrade, or if a node is down or has no control address.
     package func retire() throws(ControllerError) { try core.retire() }
 
@@ -91,11 +92,11 @@ public actor Controller {
     /// pending changes. Blocks on the backend when there is something to store.
     public func tick(nowMilliseconds now: Int) { core.tick(nowMilliseconds: now) }
 
-    /// Stores all pending changes. A failure is only logged. It loses just the newest events, and the newest boot
-    /// counters and journal positions, which the next heartbeats report again.
+    /// Stores all pending changes. A failure is only logged, because it loses only the newest events, boot counters and
+    /// journal positions. The next heartbeats report the counters and positions again.
     public func flush() { core.flush() }
 
-    /// Records a node's heartbeat and replies with the node's identity and, if it is newer than the node's, the map.
+    /// Records a node's heartbeat. The reply contains the node's identity, and the map if it is newer than the node's.
     ///
     /// A new identity is only an offer. It takes effect once the node has sent a heartbeat with it, so a late request
     /// from a process that has exited changes nothing. Blocks on the backend when an identity or an address is new, and
@@ -106,14 +107,15 @@ public actor Controller {
         try core.heartbeat(heartbeat)
     }
 
-    /// Records why the controller can't reload its token file, for the cluster's health; `nil` when it can.
+    /// Records why the controller can't reload its token file, for the health report. Pass `nil` after a successful
+    /// reload.
     public func note(tokenError error: String?) { core.note(tokenError: error) }
 
     /// Records whether the disk that holds the controller's data directory is full. While it is, the state is stored in
     /// reserved space, and the problem is reported to operators.
     public func note(diskIsFull isFull: Bool) { core.note(diskIsFull: isFull) }
 
-    /// Records the notes about the controller's own machine. See `Heartbeat.notes`.
+    /// Records health notes about the controller's own machine. See `Heartbeat.notes`.
     package func note(hostNotes notes: [String]) { core.note(hostNotes: notes) }
 
     // MARK: Operations
@@ -152,14 +154,14 @@ public actor Controller {
     public func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try core.setPolicy(policy) }
 
     /// Raises the cluster level. From then on, the cluster rejects binaries of the old release, and those binaries
-    /// reject its data directories. Repeating the call is harmless. The new map is durable on return.
+    /// reject the cluster's data directories. Repeating the call is harmless. The new map is durable on return.
     /// - Throws: `ControllerError`: `.conflict` while a member has not reported that it supports the level, `.notReady`
     ///   before the first map, `.unavailable`.
     public func finishUpgrade() throws(ControllerError) { try core.finishUpgrade() }
 
-    /// Transfers leadership away from the node, so that it can be stopped without failing requests. This lasts until
-    /// the node restarts or ten minutes have passed. Repeating the call after the transfer also makes the node's
-    /// clients switch to other nodes, unless the node's release does that automatically.
+    /// Transfers leadership away from the node, so that it can be stopped without failing requests. The node leads
+    /// nothing until it restarts or ten minutes have passed. Repeating the call after the transfer also makes the
+    /// node's clients switch to other nodes, unless the node's release does so automatically.
     /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
     ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
@@ -179,11 +181,11 @@ public actor Controller {
         try ControllerStore.metadataNames(in: backend)
     }
 
-    /// Collects the state of all nodes and, unless the request is a dry run, continues the cluster from that state,
+    /// Collects the state of all nodes. Unless the request is a dry run, it then rebuilds the cluster from that state,
     /// with a map that is newer than any node's. This takes a few heartbeats, and a few more seconds if nodes do not
     /// respond. An interrupted recovery has changed only the nodes' fences, and can be repeated.
     /// - Throws: `ControllerError`: `.conflict` if no recovery is needed, a node runs an old release, or data may be
-    ///   lost and the operator has not accepted that; `.unknownNode`; `.unavailable`.
+    ///   lost and the operator has not accepted the loss; `.unknownNode`; `.unavailable`.
     package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
         try core.beginRecovery(request)
         while true {
@@ -199,7 +201,7 @@ public actor Controller {
 
     // MARK: Joining and tokens
 
-    /// Lets this process create the cluster although `allow_bootstrap` is false.
+    /// Allows this process to create the cluster even if `allow_bootstrap` is false.
     package func bootstrap() -> BootstrapProgress { core.bootstrap() }
 
     package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
@@ -221,7 +223,7 @@ public actor Controller {
         try core.restoreTokens(backup)
     }
 
-    /// Adds an audit event. Returns `false` before the first map and after retirement.
+    /// Adds an audit event. Returns `false` before the first map exists and after `retire`.
     package func record(_ record: AuditRecord) -> Bool { core.record(record) }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument

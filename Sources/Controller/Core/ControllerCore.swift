@@ -12,7 +12,7 @@ package final class ControllerCore {
 
     private let clock: ControllerClock
     private var random: any RandomNumberGenerator
-    /// Distinguishes this process from any other controller that responds to heartbeats.
+    /// A random ID that distinguishes this process from any other controller that responds to heartbeats.
     private let number: UInt64
 
     private let store: StateStore
@@ -200,8 +200,8 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
-        // Removing the node would stop the contact through which the other continuation of the cluster learns of this
-        // one.
+        // The node belongs to a diverged cluster. Removing it would end the contact through which that cluster learns
+        // of this one.
         guard !view.isAwaited(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,
@@ -323,7 +323,7 @@ package final class ControllerCore {
     package func obstacle(toWiping name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
-            // The health status does not show this while the cluster is degraded.
+            // While the cluster is degraded, the health status does not show that the controller is still starting.
             ?? (plannedChanges.isStarting(Assessment(view, plannedChanges)) ? "the controller has just started" : nil)
     }
 
@@ -370,8 +370,8 @@ package final class ControllerCore {
 
     // MARK: Simulation
 
-    /// The violated invariants of all parts, including illegal map changes since the previous call. For tests and
-    /// simulators only. Partitions are examined only when the map has changed.
+    /// Returns the violated invariants of all components, including illegal map changes since the previous call. For
+    /// tests and simulators only. Partitions are examined only when the map has changed.
     package func checkInvariants() -> [String] {
         [
             invariants.check(store.state, store.clusterMap, isolatesZones: view.isolatesZones),

@@ -4,7 +4,7 @@ public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertibl
     public enum Code: String, Hashable, Sendable, CaseIterable {
         /// No node of that name (404).
         case unknownNode = "unknown_node"
-        /// The change would leave too few nodes, or contradicts one in progress (409).
+        /// The change would leave too few nodes, or conflicts with a change in progress (409).
         case conflict
         /// Retry soon (503): there is no map yet, or it is not yet clear which of two processes is the node.
         case notReady = "not_ready"
@@ -19,7 +19,7 @@ public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertibl
     }
 
     public var code: Code
-    /// What happened and what to do about it.
+    /// A description of the problem and of its fix.
     public var message: String
 
     public init(_ code: Code, _ message: String) {

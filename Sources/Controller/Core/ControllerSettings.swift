@@ -29,7 +29,8 @@ public struct ControllerSettings: Hashable, Sendable {
     package var joinTemplate = ""
     /// Whether a controller without a map may create one.
     package var allowsBootstrap: Bool = true
-    /// Whether the data directory is known to belong to an existing cluster, so that not even `kv bootstrap` applies.
+    /// Whether the data directory is known to belong to an existing cluster. If so, not even `kv bootstrap` creates a
+    /// new cluster.
     package var expectsCluster = false
     /// Whether other machines can reach the nodes, which distinguishes a production cluster from a local one.
     package var isNetworked = false
@@ -38,7 +39,7 @@ public struct ControllerSettings: Hashable, Sendable {
     /// The `host:port` of the separate controller, or else of the first node's control port.
     package var firstControlAddress = ""
     /// Whether these nodes cannot have belonged to an earlier cluster, as in a test on ports that were just reserved.
-    /// The founder then need not wait for such a cluster's heartbeats.
+    /// The node that creates the cluster then need not wait for heartbeats from an earlier cluster.
     package var hasNoPredecessor = false
     /// See `ClusterView.isolatesZones`.
     package var isolatesZones: Bool = false

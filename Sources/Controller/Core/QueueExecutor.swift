@@ -3,7 +3,7 @@ import Synchronization
 
 /// Runs an actor on a dispatch queue, so that its blocking calls don't hold up the threads that all tasks share.
 final class QueueExecutor: SerialExecutor {
-    /// The time after which the sender of a heartbeat has timed out.
+    /// How long a job may run before the executor counts as stalled. By then, the sender of a heartbeat has timed out.
     static let stallMilliseconds: UInt64 = 2_000
 
     private let queue: DispatchQueue

@@ -10,7 +10,7 @@ package enum Wording {
         return names.dropLast().joined(separator: ", ") + " and " + last
     }
 
-    /// Such as `0-3, 7`.
+    /// Formats the numbers as ranges, such as `0-3, 7`.
     package static func ranges(_ numbers: [Int], separator: String = ", ") -> String {
         var ranges: [ClosedRange<Int>] = []
         for number in Set(numbers).sorted() {
@@ -39,7 +39,8 @@ package enum Wording {
         return ranges
     }
 
-    /// Identifies the partitions of a restore in the audit trail, within the 32 characters that a node accepts.
+    /// A label that identifies the partitions of a restore in the audit trail. It fits the 32 characters that a node
+    /// accepts.
     package static func label(ofPartitions numbers: [Int]) -> String {
         let text: String = ranges(numbers, separator: ",")
         return text.count <= 32 ? text : "\(text.prefix(23))~\(String(CRC32C.checksum(Array(text.utf8)), radix: 16))"
@@ -61,7 +62,7 @@ package enum Wording {
         return "\(tenths / 10).\(tenths % 10) \(unit)"
     }
 
-    /// Such as `0.4 s`, `65 s`, `12 min`, `5 h` or `3 days`.
+    /// Formats a duration, such as `0.4 s`, `65 s`, `12 min`, `5 h` or `3 days`.
     package static func duration(_ milliseconds: Int) -> String {
         func rounded(to unit: Int) -> Int { (max(0, milliseconds) / (unit / 2) + 1) / 2 }
         return switch milliseconds {

@@ -6,7 +6,7 @@ internal import KVHTTP
 internal import KVProtocols
 internal import NIOCore
 
-/// The cluster map, and operators' requests about the whole cluster.
+/// The endpoints for the cluster map, and for operators' requests about the whole cluster.
 struct ClusterEndpoints {
     private static let maximumPolicyLength = 4 << 10
 

@@ -16,7 +16,7 @@ enum CompressedAssets {
         return Dictionary(bodies) { first, _ in first }.filter { $0.value.readableBytes > 0 }
     }()
 
-    /// `nil` for a client that does not accept gzip.
+    /// The compressed body; `nil` if the client does not accept gzip.
     static func body(of asset: WebUI.Asset, for headers: HTTPFields) -> ByteBuffer? {
         AcceptList(headers[.acceptEncoding]).prefersGzip ? bodies[asset.etag] : nil
     }

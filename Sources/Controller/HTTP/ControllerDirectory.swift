@@ -2,15 +2,18 @@ package import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// The addresses at which a node looks for the controller, as `host:port`. They are only hints: a process that is not
-/// the active controller rejects the request.
+/// The addresses at which a node looks for the controller, as `host:port`. The addresses are only hints: a process that
+/// is not the active controller rejects the request.
 package final class ControllerDirectory: Sendable {
-    /// Long enough for an election after the controller's node has hung.
+    /// How long requests wait for a new controller. It is long enough for an election after the controller's node has
+    /// hung.
     static let takeoverTime = Duration.seconds(4)
-    /// Limits a search in a large cluster. Redirects spread the address once any node has found the controller.
+    /// The maximum number of additional addresses that one search tries, which limits the search in a large cluster.
+    /// Redirects spread the address once any node has found the controller.
     private static let sampleSize = 8
-    /// How long the controller must be missing before configured nodes that the map lacks are tried. They are either
-    /// removed nodes, which must not take over in an ordinary failover, or nodes that replaced all those in the map.
+    /// How long the controller must be missing before a search includes the configured nodes that are not in the map.
+    /// Such nodes were either removed, and must not take over in an ordinary failover, or have replaced all nodes in
+    /// the map.
     private static let strandedTime = Duration.seconds(10)
     private static let maximumClaimants = 16
 
@@ -19,7 +22,8 @@ package final class ControllerDirectory: Sendable {
         var leader: String?
         /// The address of a new leader or of the last process that handled a heartbeat, whichever is more recent.
         var latest: String?
-        /// The address of the last joined node that sent a heartbeat here. A wiped node has no other way to learn it.
+        /// The address of the last joined node that sent a heartbeat here. A wiped node has no other way to learn that
+        /// address.
         var sender: String?
         var member: (address: String, at: ContinuousClock.Instant)?
         /// Unknown nodes that claim to run the controller: for each name, the start date of its newest certificate, and
@@ -31,7 +35,7 @@ package final class ControllerDirectory: Sendable {
         var isSearching = true
     }
 
-    /// This node's control port.
+    /// The address of this node's control port.
     package let own: String?
     private let separate: String?
     private let configured: [String]
@@ -40,7 +44,7 @@ package final class ControllerDirectory: Sendable {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - configured: the control ports in the configuration. The node of the first one creates a new cluster.
+    ///   - configured: the control ports in the configuration. The node that owns the first port creates a new cluster.
     ///   - names: the control port of each node in the configuration file.
     package init(
         own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
@@ -52,7 +56,8 @@ package final class ControllerDirectory: Sendable {
         self.heartbeat = heartbeat
     }
 
-    /// This is a separate step, because the node is created after its controller link, which needs this directory.
+    /// Sets the source of `status`. This is separate from `init`, because the node is created after its controller
+    /// link, which needs this directory.
     package func attach(_ system: any SystemPartition) { state.locked { $0.system = system } }
 
     package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }
@@ -111,8 +116,9 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    /// A node without a map takes its map and its tokens from the address that it learns here.
-    /// - Returns: whether the sender is a new claimant.
+    /// Records the heartbeat's sender while this node has no map. This node then takes its map and its tokens from the
+    /// address that it learns here.
+    /// - Returns: whether the sender is an unverified node that claims to run the controller for the first time.
     func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
         guard heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil else { return false }
         return state.locked { state in

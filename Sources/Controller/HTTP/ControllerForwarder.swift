@@ -5,15 +5,15 @@ internal import KVController
 internal import KVHTTP
 internal import NIOCore
 
-/// Forwards a request to the active controller, and delays it during a takeover. A change is resent only if it
-/// certainly had no effect. A read that cannot reach the controller is retried through peers. If that fails too, the
-/// local endpoint responds from this node's own view.
+/// Forwards a request to the active controller, and delays the request during a takeover. A request that changes state
+/// is resent only if it certainly had no effect. A read that cannot reach the controller is retried through peers. If
+/// that fails too, the local endpoint responds from this node's own view.
 struct ControllerForwarder: Sendable {
     typealias Endpoint = @Sendable (RequestContext) async throws -> Response
 
     private static let maximumBodyLength = 1 << 20
     private static let pollInterval = Duration.milliseconds(50)
-    /// These must respond within seconds, even if the controller accepts connections and then hangs.
+    /// The paths that must respond within seconds, even if the controller accepts connections and then hangs.
     private static let statusPaths: Set<String> = ["/health", "/nodes", "/partitions"]
     private static let statusTimeout = Duration.milliseconds(1_500)
     private static let maximumRelays: Int = 3
@@ -59,8 +59,9 @@ struct ControllerForwarder: Sendable {
         }
     }
 
-    /// Clients probe an address before key operations, which must not wait for a controller. They get this node's own
-    /// map and health, which also shows whether it is cut off from its peers.
+    /// Responds to a client's probe locally; `nil` if the request must be handled as usual. Clients probe an address
+    /// before key operations, which must not wait for a controller. They get this node's own map and health, and the
+    /// health also shows whether the node is cut off from its peers.
     private func probe(_ request: RequestContext, _ local: Endpoint) async throws -> Response? {
         guard request.headers.contains(where: { $0.name.canonicalName == ServerHealth.probeHeader }) else { return nil }
         switch await service.location() {
@@ -77,7 +78,8 @@ struct ControllerForwarder: Sendable {
         }
     }
 
-    /// Closes a local stream when the controller moves, so that its client reconnects to the new one.
+    /// Wraps a local stream so that it closes when the controller moves. Its client then reconnects to the new
+    /// controller.
     private func ending(_ response: Response, onLeaving location: ControllerLocation) -> Response {
         guard response.body.contentLength == nil else { return response }
         let body = response.body.map { part in
@@ -134,7 +136,8 @@ struct ControllerForwarder: Sendable {
         return try NodeCall(request, body, forControllerWith: mark) { await service.location() != location }
     }
 
-    /// Abandons a read as soon as another controller is known, because a hung controller still accepts connections.
+    /// Sends the call to one address. A read is abandoned as soon as another controller is known, because a hung
+    /// controller still accepts connections.
     private func send(_ call: NodeCall, to address: String, until deadline: ContinuousClock.Instant?) async throws
         -> Response?
     {
@@ -161,7 +164,7 @@ struct ControllerForwarder: Sendable {
 }
 
 extension Problem {
-    /// Only other processes of the cluster receive this.
+    /// The 421 response of a process that is not the active controller. Only other processes of the cluster receive it.
     /// - Parameter address: the `host:port` to try next.
     static func misdirected(to address: String?) -> Problem {
         Problem(

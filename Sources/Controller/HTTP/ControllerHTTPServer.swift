@@ -31,7 +31,7 @@ public struct ControllerHTTPServer: Service {
     ///   - security: the clients' permissions, and the credentials for requests to nodes.
     ///   - maximumBodyLength: the limit for a forwarded request's body, in bytes. The body is held in memory so that it
     ///     can be sent to another node if the first is unreachable. Nodes enforce their own, exact limits.
-    ///   - maximumRedisValueLength: replaces that limit, if it is higher, for a put of a Redis record.
+    ///   - maximumRedisValueLength: the limit for a put of a Redis record, if it is higher than `maximumBodyLength`.
     ///   - maximumStreams: the maximum number of concurrent event streams, including forwarded ones.
     ///   - onBound: called once with the port, after the server starts listening and before it handles a request.
     package init(

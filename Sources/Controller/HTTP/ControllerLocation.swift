@@ -4,10 +4,10 @@ internal import KVProtocols
 /// Where requests for the controller are handled.
 package enum ControllerLocation: Equatable, Sendable {
     case here
-    /// Probably at this `host:port`.
+    /// The controller is probably at this `host:port`.
     case at(String)
     case unknown
-    /// This process is a retired controller. Any of these control ports can find the active one.
+    /// This process is a retired controller. Any of these control ports can find the active controller.
     case retired([NodeEndpoint])
 }
 

@@ -10,7 +10,7 @@ package protocol ControllerService: Sendable {
     func location() async -> ControllerLocation
     /// Whether a request that finds no controller should wait for a takeover.
     var expectsController: Bool { get }
-    /// Describes the cluster while the controller in this process is blocked.
+    /// The standby, which reports the cluster's status while the controller in this process is blocked.
     var standby: StandbyController? { get }
     /// This node's name, and the control ports of peers that may be able to reach the controller when this node cannot.
     var relays: (origin: String, peers: [NodeEndpoint])? { get }
@@ -18,7 +18,8 @@ package protocol ControllerService: Sendable {
     func unreadiness() async -> String?
     /// Why a rolling restart must not continue after the node that owns this port.
     var rolloutObstacle: String? { get }
-    /// Lets this process create the cluster despite `allow_bootstrap`. Call it only while there is no cluster ID.
+    /// Allows this process to create the cluster even if `allow_bootstrap` is false. Call it only while there is no
+    /// cluster ID.
     func bootstrap() async throws -> BootstrapProgress
     /// Lets a node without a map join the cluster that the named node reports. Returns `false` for a repeated request.
     func rejoin(through name: String) throws -> Bool
@@ -77,9 +78,9 @@ package protocol ControllerService: Sendable {
     func setPolicy(_ policy: ReplicationPolicy) async throws
     func upgrade() async throws -> UpgradeDocument
     func finishUpgrade() async throws
-    /// Moves a separate controller's state to the nodes. Repeating it is harmless.
+    /// Moves a separate controller's state to the nodes. Repeating the call is harmless.
     func retire() async throws
-    /// Rebuilds the cluster map from the nodes, or reports what the result would be. Takes seconds.
+    /// Rebuilds the cluster map from the nodes or, in a dry run, only reports the plan. Takes seconds.
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument
     /// Handles a node's heartbeat. If this throws, the node retries.
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply
@@ -96,7 +97,7 @@ extension ControllerService {
         throw ControllerError(.conflict, "A separate controller learns an existing cluster with kv recover.")
     }
 
-    /// Reads from the controller, or from its standby if it is blocked.
+    /// Reads from the controller, or from the standby if the controller is blocked.
     func readWithoutBlocking<Value: Sendable>(_ read: @escaping @Sendable (any ControllerService) async throws -> Value)
         async throws -> Value
     {

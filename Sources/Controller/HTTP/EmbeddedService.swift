@@ -68,7 +68,8 @@ package struct EmbeddedService: ControllerService {
         return .at(address)
     }
 
-    /// Key operations go to this node first, and never wait for the controller.
+    /// This node, followed by its connected peers. Key operations go to this node first, and never wait for the
+    /// controller.
     package func reachableNodes() -> [NodeEndpoint] {
         let status = directory.status
         let peers = (status.map?.nodes ?? []).filter { $0.name != own.name && status.connected.contains($0.id) }
@@ -80,7 +81,8 @@ package struct EmbeddedService: ControllerService {
         return active
     }
 
-    /// Does not queue behind a takeover, which blocks for seconds if disks hang.
+    /// The controller, if it is already active. This does not queue behind a takeover, which blocks for seconds if
+    /// disks hang.
     private func running() async -> Controller? { controller.isActive ? await controller.active() : nil }
 
     private func activeOrStandby() async -> Controller? {
@@ -105,7 +107,7 @@ package struct EmbeddedService: ControllerService {
         return state
     }
 
-    /// The node has no cluster map yet, or its separate controller is down.
+    /// The state to report while the node has no cluster map yet, or its separate controller is down.
     private func emptyState(_ founding: FoundingStatus) -> StateDocument {
         let (map, claimants): (ClusterMap?, [String]) = (directory.status.map, directory.claimants)
         let waiting: String =
@@ -157,7 +159,7 @@ package struct EmbeddedService: ControllerService {
         try await readable().history(range, of: name)
     }
 
-    /// A node must never discard its data on the basis of a standby's view.
+    /// Queries only the active controller, because a node must never discard its data on the basis of a standby's view.
     package func obstacle(toWiping name: String) async -> String? {
         guard let active = await controller.active() else { return "no controller is active" }
         return await active.obstacle(toWiping: name)
@@ -203,14 +205,17 @@ package struct EmbeddedService: ControllerService {
     package func setPolicy(_ policy: ReplicationPolicy) async throws { try await active().setPolicy(policy) }
     package func finishUpgrade() async throws { try await active().finishUpgrade() }
 
-    /// An active embedded controller shows that the switch has already happened.
+    /// Succeeds without a change if an embedded controller is active, because the separate controller has then already
+    /// retired.
     package func retire() async throws { _ = try await active() }
 
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
-        // A recovery here would switch the cluster over while its separate controller is merely down.
+        // A recovery here would switch the cluster to an embedded controller while its separate controller is merely
+        // down.
         guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.absence) }
         let document: RecoveryDocument = try await controller.recover(request)
-        // A wiped node must be able to join the cluster that it has recovered, or it could later create a second one.
+        // A wiped node must be able to join the cluster that it has recovered, or it could later create a second
+        // cluster.
         if document.done, directory.status.map == nil, let name = request.included.first { _ = directory.trust(name) }
         return document
     }
@@ -222,7 +227,8 @@ package struct EmbeddedService: ControllerService {
                 "an unverified node reports an existing cluster; if it is a member, run `kv bootstrap --from NAME` against this node's control port",
                 metadata: ["name": "\(heartbeat.name)"])
         }
-        // Otherwise a wiped or restored node would let a revoked admin token run a recovery.
+        // Apply the sender's revocations. Otherwise a wiped or restored node would let a revoked admin token run a
+        // recovery.
         if let ledger = heartbeat.tokens?.ledger {
             let status = directory.status
             let isMember: Bool = standing.permits(.participate) && heartbeat.cluster == status.map?.cluster

@@ -6,11 +6,12 @@ internal import KVHTTP
 internal import KVProtocols
 internal import KVSecurity
 
-/// `/bootstrap`, `/join` and `/tokens`.
+/// The endpoints `/bootstrap`, `/join` and `/tokens`.
 struct EnrollmentEndpoints {
     private static let distributionWait: Duration = .seconds(3)
     private static let day = 86_400
-    /// A node's certificate is `NAME.crt`, and these files have other purposes.
+    /// Names that no node may have. A node's certificate is `NAME.crt`, and `ca.crt` and `controller.crt` have other
+    /// purposes.
     private static let reservedNames = ["ca", "controller"]
 
     let service: any ControllerService
@@ -90,8 +91,9 @@ struct EnrollmentEndpoints {
         return try await respond(service.restoreTokens(backup), to: request)
     }
 
-    /// A client that has revoked its own token cannot query whether the change has reached the nodes, so the response
-    /// waits for that. The response must still arrive within the client's timeout if a node is down.
+    /// Builds the response to a token change. A client that has revoked its own token cannot query whether the change
+    /// has reached the nodes, so in that case the response waits until it has. The wait is limited, because the
+    /// response must arrive within the client's timeout even if a node is down.
     private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
         async throws -> Response
     {

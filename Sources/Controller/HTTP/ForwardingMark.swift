@@ -1,9 +1,10 @@
 internal import HTTPTypes
 internal import KVHTTP
 
-/// How a request for the controller has reached this process. Releases before 0.5.0 treat every mark as `direct`.
+/// How a request for the controller has reached this process, as stated in its `x-kv-forwarded` header. Releases before
+/// 0.5.0 treat every value as `direct`.
 enum ForwardingMark: Equatable {
-    /// The sending node assumes that this process is the controller. If it is not, it returns 421.
+    /// The sending node assumes that this process is the controller. Any other process responds with 421.
     case direct
     /// The named node cannot reach the controller, and requests that the receiver forward the request once.
     case relay(String)
@@ -12,7 +13,7 @@ enum ForwardingMark: Equatable {
 
     private static let header: String = "x-kv-forwarded"
 
-    /// `nil` for a request from a client.
+    /// Returns `nil` for a request that comes directly from a client.
     init?(_ request: RequestContext) {
         guard let field = request.headers.first(where: { $0.name.canonicalName == Self.header }) else { return nil }
         let words: [Substring] = field.value.split(separator: " ", maxSplits: 1)

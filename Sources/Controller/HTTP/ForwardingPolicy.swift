@@ -6,7 +6,7 @@ struct ForwardingPolicy: Sendable {
     private(set) var listsOperations = false
     /// The time allowed for the whole request, if the client's timeout applies only to each of its operations.
     private(set) var totalTime: Duration?
-    /// Whether a healthy node works on the request for a fifth of the client's timeout.
+    /// Whether the request is a scan, on which a healthy node may work for a fifth of the client's timeout.
     private(set) var isScan = false
 
     static let single = ForwardingPolicy()

@@ -23,7 +23,7 @@ struct NodeCall: Sendable {
     let deadline: NIODeadline
     let client: EventStreams.Client
     let isStream: Bool
-    /// For a request to the controller: whether it has moved since the request was made.
+    /// For a request to the controller, returns whether the controller has moved since the request was made.
     private(set) var isObsolete: (@Sendable () async -> Bool)?
     /// How long a healthy node may take, in addition to the usual latency.
     let workTime: Duration
@@ -58,8 +58,8 @@ struct NodeCall: Sendable {
         return request
     }
 
-    /// The kinds of operations in a body; `nil` for an unreadable one, which is left for the node to reject. It builds
-    /// no document, which would cost many times the size of the body.
+    /// The kinds of operations in a body; `nil` if the body cannot be parsed, which is left for the node to reject. The
+    /// body is only scanned, because a parsed document would take many times its size in memory.
     private static func operations(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
         var (hasGets, hasOthers) = (false, false)
         func operation(_ json: inout JSONScanner) throws(JSONError) {
@@ -101,12 +101,14 @@ extension NodeCall {
         self.isObsolete = isObsolete
         if let mark {
             fields.append(mark.field)
-            // The controller's address may lead to another cluster. A recovering one has no ID to compare yet.
+            // Forward the cluster ID, because the controller's address may lead to another cluster. A controller that
+            // is recovering has no ID to compare yet.
             for field in request.headers where field.name.canonicalName == "kv-cluster-id" && !isRecovery {
                 fields.append((name: field.name.rawName, value: field.value))
             }
         } else if isRecovery {
-            // Slow reads go to several nodes, but concurrent recovery plans block each other.
+            // Treat a recovery plan as a write: a slow read is sent to several nodes, but concurrent plans block each
+            // other.
             isRead = false
         }
     }

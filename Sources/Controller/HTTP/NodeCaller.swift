@@ -15,8 +15,8 @@ internal import NIOSSL
 struct NodeCaller: Sendable {
     /// Response bodies up to this length are buffered; longer ones are streamed.
     private static let collectedLength = 64 << 10
-    /// Expires before the default deadline of a call, so that a change such as a drain cannot arrive after its caller
-    /// has received the error that advises checking the status.
+    /// The timeout for delivering a change to the controller. It is shorter than the default deadline of a call, so
+    /// that a change such as a drain cannot arrive after its caller has been advised to check the status.
     private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct NodeResponse: Sendable {
@@ -31,9 +31,9 @@ struct NodeCaller: Sendable {
     /// requests.
     private let client: HTTPClient
     private let streamClient: HTTPClient
-    /// One for each event loop, as `sendOnce` requires.
+    /// The clients for writes: one for each event loop, as `sendOnce` requires.
     private let writeClients: [HTTPClient]
-    /// For changes that are forwarded to the active controller.
+    /// The client for changes that are forwarded to the active controller.
     private let changeClient: HTTPClient
     /// The scheme of requests to nodes: `http` or `https`.
     private let scheme: String
@@ -95,7 +95,8 @@ struct NodeCaller: Sendable {
                 }))
     }
 
-    /// Sends a write such that a failure shows whether it was sent. Only gets can make its response large.
+    /// Sends a write in such a way that a failure shows whether the write was sent. The response can be large only if
+    /// the request contains gets.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
         let client: HTTPClient = call.isForController ? changeClient : nearestWriteClient
         if call.hasGets || call.streamsResults {

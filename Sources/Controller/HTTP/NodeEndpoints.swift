@@ -6,9 +6,10 @@ internal import KVHTTP
 internal import KVProtocols
 internal import KVSecurity
 
-/// `/nodes/{name}`, operators' requests about a node, and its heartbeats.
+/// The endpoints for operators' requests about a node (`/nodes/{name}`), and for heartbeats.
 struct NodeEndpoints {
-    /// The largest heartbeat contains the `Holdings` of a node with 16,384 partitions, and its map.
+    /// The limit for a heartbeat, in bytes. The largest heartbeat contains the `Holdings` of a node with 16,384
+    /// partitions, and its map.
     private static let maximumHeartbeatLength = 16 << 20
 
     let service: any ControllerService
@@ -56,7 +57,7 @@ struct NodeEndpoints {
         }
     }
 
-    /// The status is 202, because only the request is stored so far, and the moves follow later.
+    /// Responds with 202, because so far only the request is stored, and the moves follow later.
     private func accepted(_ operation: String, _ name: String) throws -> Response {
         try JSON.response(AcceptedDocument(node: name, accepted: operation), status: .accepted)
     }

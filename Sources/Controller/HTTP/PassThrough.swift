@@ -23,7 +23,8 @@ final class PassThrough: Sendable {
     private let caller: NodeCaller
     private let bodyLimits: ValueLimits
     private let slowNodes = SlowNodes()
-    /// Streams are long-lived, so they have a separate round-robin counter that spreads them evenly over the nodes.
+    /// The round-robin counters. Streams are long-lived, so they have a separate counter that spreads them evenly over
+    /// the nodes.
     private let turn = RoundRobinCounter()
     private let streamTurn = RoundRobinCounter()
 
@@ -101,7 +102,7 @@ final class PassThrough: Sendable {
         var isLate = false
     }
 
-    /// Sends the call to the first node, and to further nodes if that one is unreachable or, for a read, slow.
+    /// Sends the call to the first node. It tries further nodes if a node is unreachable or, for a read, slow.
     private func ask(_ call: NodeCall, _ nodes: [NodeEndpoint]) async throws -> Response {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
@@ -138,6 +139,7 @@ final class PassThrough: Sendable {
         }
     }
 
+    /// Updates `progress` with an event.
     /// - Returns: the response for the client, once there is one.
     /// - Throws: the reason why there will be no response.
     private func take(
@@ -159,7 +161,7 @@ final class PassThrough: Sendable {
             triesNextNode = call.isRead && progress.open.count < PassThrough.maximumOpen
         case .failed(let node, let error):
             progress.open.removeAll { $0 == node }
-            // This is a limit of the controller, not an error of the node.
+            // A `Problem` comes from a limit of the controller, not from the node.
             if let problem = error as? Problem { throw problem }
             switch CallFailure(error) {
             case .notSent: triesNextNode = true

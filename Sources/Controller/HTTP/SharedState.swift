@@ -54,7 +54,7 @@ final class StateSample: Sendable {
         }
     }
 
-    /// `nil` if only times have changed since the other sample.
+    /// The encoded changes since `other`; `nil` if only times have changed.
     func encodedChanges(since other: StateSample) throws -> [UInt8]? {
         guard number != other.number, steady != other.steady else { return nil }
         guard other.number + 1 == number else { return try JSON.encode(StateChanges(from: other, to: self)) }

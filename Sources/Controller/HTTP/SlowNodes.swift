@@ -23,7 +23,7 @@ final class SlowNodes: Sendable {
         until.locked { if !$0.isEmpty { $0[node.name] = nil } }
     }
 
-    /// The same nodes, with those that are neither doubtful nor recently slow first.
+    /// The nodes in order of preference: those that are neither doubtful nor recently slow come first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
         let doubted = until.locked { until in
             let now = NIODeadline.now()

@@ -108,8 +108,8 @@ final class StateStreams: Sendable {
         return try await follow(from: try start(request, after), for: request.streamClient)
     }
 
-    /// The event after which a stream starts: the last one that the client received before its connection broke, or
-    /// else the requested one.
+    /// The ID of the event after which a stream starts: the last event that the client received before its connection
+    /// broke, or else `wanted`.
     private func start(_ request: RequestContext, _ wanted: UInt64?) throws(Problem) -> UInt64? {
         guard let text = request.headers[.lastEventID] else { return wanted }
         guard let number = UInt64(text) else {
@@ -125,7 +125,8 @@ final class StateStreams: Sendable {
         return try await events(after: nil, limit: 1).map { $0.last?.id ?? 0 }
     }
 
-    /// `nil` while the controller is blocked, so that the console still gets the state.
+    /// The events after `last`. Returns `nil` instead of waiting while the controller is blocked, so that the console
+    /// still gets the state.
     private func events(after last: UInt64?, limit: Int) async throws -> [ClusterEvent]? {
         guard let standby = service.standby else { return await service.events(after: last, limit: limit).events }
         return try await standby.unlessStalled { [service] in await service.events(after: last, limit: limit).events }

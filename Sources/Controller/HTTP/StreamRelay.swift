@@ -6,7 +6,8 @@ internal import NIOCore
 enum StreamRelay {
     private static let pollInterval = Duration.milliseconds(250)
 
-    /// Holds one part at a time, so a slow client costs no memory.
+    /// Copies `body` to `writer` until it ends or `isOver` returns `true`. It holds one part at a time, so a slow
+    /// client costs no memory.
     static func copy(
         _ body: HTTPClientResponse.Body, to writer: inout any ResponseBodyWriter,
         until isOver: @escaping @Sendable () async -> Bool

@@ -1,9 +1,10 @@
 public import KVProtocols
 
 extension Assignment {
-    /// The nearest assignment in which each partition's replicas are in as many zones as possible, outer zones first,
-    /// and replicas and preferred leaders are distributed by weight. With equal weights, the counts of any two nodes
-    /// differ by at most one. Zones take precedence: where they leave no choice, the counts can differ by more.
+    /// The assignment closest to `current` in which each partition's replicas are in as many zones as possible, outer
+    /// zones first, and replicas and preferred leaders are distributed by weight. With equal weights, the counts of any
+    /// two nodes differ by at most one. Zones take precedence: where they leave no choice, the counts can differ by
+    /// more.
     ///
     /// Moves no more replicas than necessary. Members that may not keep their replicas are left to `repaired`. A move
     /// examines only the partitions of the nodes involved.
@@ -20,7 +21,7 @@ extension Assignment {
 private struct Balance {
     private(set) var sets: [[NodeID]]
     private let roster: Roster
-    /// For each level, the number of zones that a partition can occupy.
+    /// For each zone level, the number of zones that a partition can occupy.
     private let wantedZones: [Int]
     private var load: [Int]
     private var leads: [Int]
@@ -29,7 +30,7 @@ private struct Balance {
     /// For each node, the partitions that it leads and those that it follows, in ascending order.
     private var led: [[Int]]
     private var followed: [[Int]]
-    /// For each pair of nodes, whether the first is known to have no replica that the second may take.
+    /// `isBlocked[a][b]` is true if node `a` is known to have no replica that node `b` may take.
     private var isBlocked: [[Bool]]
 
     init(_ sets: [[NodeID]], roster: Roster, replicas: Int) {
@@ -48,7 +49,7 @@ private struct Balance {
         }
     }
 
-    /// Adds a replica to the counts and indexes (1), or removes it (-1).
+    /// Adds a replica to the counts and indexes if `change` is 1, or removes it if `change` is -1.
     private mutating func count(_ partition: Int, on node: Int, by change: Int) {
         func update(_ list: inout [Int]) {
             var (low, high) = (0, list.count)
@@ -118,8 +119,8 @@ private struct Balance {
         while let (partition, old, new) = nextReplica() { replace(old, by: new, in: partition) }
     }
 
-    /// A replica of the most loaded node that the least loaded node may take. If zones forbid every replica, or the
-    /// least loaded node already has them all, the next pair of nodes is tried.
+    /// Finds a replica that can move from the most loaded node to the least loaded node. If zones forbid every such
+    /// move, or the least loaded node already has all those partitions, the next pair of nodes is tried.
     private mutating func nextReplica() -> (partition: Int, old: Int, new: Int)? {
         let nodes = roster.nodes
         let givers = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
@@ -135,8 +136,8 @@ private struct Balance {
     }
 
     private func partitionToMove(from old: Int, to new: Int) -> Int? {
-        // Prefer a partition that `old` leads if that also balances the preferred leaders. Otherwise prefer one that it
-        // follows.
+        // Prefer a partition that `old` leads if the move also balances the preferred leaders. Otherwise prefer a
+        // partition in which `old` is a follower.
         let prefersLeader = roster.improvesBalance(leads, from: old, to: new)
         let (first, second) = prefersLeader ? (led[old], followed[old]) : (followed[old], led[old])
         return first.first { mayMove($0, from: old, to: new) } ?? second.first { mayMove($0, from: old, to: new) }

@@ -71,7 +71,8 @@ public enum Assignment {
             if kept.count < replicas, let position = substitute(besides: members, kept, roster: roster, load: load) {
                 shortage.partitions.insert(partition)
                 shortage.nodes.insert(nodes[position].id)
-                // Neither the old nor the new policy's quorums suit a set that has grown halfway.
+                // Undo partial growth: neither the old nor the new policy's quorums suit a set that has grown only
+                // halfway.
                 while kept.count > members.count { roster.position(of: kept.removeLast()).map { load[$0] -= 1 } }
             }
             space.charge(partition, to: kept.filter { !members.contains($0) })

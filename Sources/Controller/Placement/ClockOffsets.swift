@@ -5,7 +5,7 @@ public import KVProtocols
 /// A heartbeat carries the time at which it was sent, so a delayed heartbeat makes a clock appear to be behind, and
 /// never ahead. The highest offset of the last few seconds is used, because it comes from the fastest heartbeat.
 public struct ClockOffsets: Sendable {
-    /// An offset is used for at least this long, and at most twice as long.
+    /// The length of a measurement window. An offset is used for at least one window, and at most two.
     private static let windowMilliseconds = 2_000
 
     private struct Entry {
@@ -46,8 +46,8 @@ public struct ClockOffsets: Sendable {
 
     public mutating func forget(_ node: NodeID) { entries[node] = nil }
 
-    /// The clocks, of these nodes and of the controller, that differ from the majority by more than `tolerated`. They
-    /// are in the order of `nodes`, with the controller last. O(nodes log nodes).
+    /// The clocks that differ from the majority by more than `tolerated` milliseconds, among `nodes` and the
+    /// controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
     public func deviations(of nodes: [NodeID], tolerated: Int) -> [Deviation] {
         let ahead = nodes.compactMap { node in
             entries[node].map { (node: node, milliseconds: max($0.highest, $0.before ?? $0.highest)) }

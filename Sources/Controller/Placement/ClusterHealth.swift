@@ -1,7 +1,8 @@
 package import KVProtocols
 
-/// The single rule for which operations each partition can serve now, and how many more failures it survives. The
-/// health status, the metrics, the console, a policy's forecast and a recovery all use it. Pure.
+/// Determines which operations each partition can serve now, and how many more failures it survives. It is the only
+/// implementation of this rule: the health status, the metrics, the console, policy forecasts and recovery all use it.
+/// Pure.
 package struct ClusterHealth: Sendable {
     package struct Node: Sendable {
         package var zone: String
@@ -13,7 +14,7 @@ package struct ClusterHealth: Sendable {
         package var isFull: Bool = false
         /// The partitions whose replica on this node is corrupt.
         package var quarantined: Set<Int> = []
-        /// The nodes to which it has had no link for a while.
+        /// The nodes to which this node has had no link for a while.
         package var unreachable: Set<NodeID> = []
         /// The nodes whose link to this node keeps breaking. The failure tolerance must not rely on such a link.
         package var unstable: [NodeID] = []
@@ -47,11 +48,11 @@ package struct ClusterHealth: Sendable {
         package var zones: Int?
     }
 
-    /// What the intact replicas of a partition are known to hold.
+    /// How much of a partition's data its intact replicas are known to hold.
     package enum Survivors: Comparable, Sendable {
-        /// They form read and write quorums.
+        /// The intact replicas form read and write quorums.
         case quorum
-        /// They have every acknowledged write, but the missing replicas could still serve reads.
+        /// The intact replicas have every acknowledged write, but the missing replicas could still serve reads.
         case complete
         /// An acknowledged write may be only on the missing replicas.
         case uncertain
@@ -61,7 +62,7 @@ package struct ClusterHealth: Sendable {
     private let policy: ReplicationPolicy
     private let nodes: [NodeID: Node]
     private let leaders: [MovePlanner.Leader?]
-    /// Each node's zone at each level that has several, outermost first.
+    /// For each zone level that has several zones, outermost first, the zone of each node.
     private let zoneLevels: [[NodeID: String]]
 
     /// - Parameters:
@@ -80,7 +81,7 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Availability
 
-    /// O(replicas^2).
+    /// The current health of one partition. O(replicas^2).
     package func partition(_ index: Int) -> Partition {
         let membership: Membership = partitions[index]
         let everyone: [NodeID] = membership.everyone
@@ -100,7 +101,7 @@ package struct ClusterHealth: Sendable {
         func reached(from node: NodeID) -> [NodeID] {
             nodes[node]?.isUp == true ? everyone.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
         }
-        // A leader that a read quorum follows remains the leader, even if another node has better links.
+        // A leader that is connected to a read quorum remains the leader, even if another node has better links.
         let followers: [NodeID] = leader?.node.map(reached) ?? []
         let isLed: Bool = membership.isReadQuorum(followers, policy: policy)
         let quorums: [[NodeID]] = (isLed ? [followers] : everyone.map(reached))
@@ -134,9 +135,9 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Data
 
-    /// During a move, both member sets are checked, each with its own quorum sizes. The previous set has the older
-    /// writes, and the new set shows whether the move has finished unnoticed. A replica that is being rebuilt is only
-    /// in the new set.
+    /// Classifies the intact replicas of a membership. During a move, both member sets are checked, each with its own
+    /// quorum sizes. The previous set has the older writes, and the new set shows whether the move has finished
+    /// unnoticed. A replica that is being rebuilt is only in the new set.
     package func survivors(of membership: Membership, in index: Int) -> Survivors {
         let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
         if membership.canWork(with: intact, policy: policy) { return .quorum }
@@ -145,8 +146,8 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Further failures
 
-    /// The tolerance applies to both reads and writes. A failure may hit the leader, and an election needs both
-    /// quorums. Storing a value also needs a write quorum of disks that are not full.
+    /// How many more failures the partition survives with both reads and writes working. A failure may hit the leader,
+    /// and an election needs both quorums. Storing a value also needs a write quorum of disks that are not full.
     package func tolerance(_ index: Int) -> Tolerance {
         let sets: [Margin] = margins(index).flatMap { [$0, withSpace($0)] }
         return Tolerance(
@@ -162,8 +163,8 @@ package struct ClusterHealth: Sendable {
             })
     }
 
-    /// The innermost zone whose failure would cost the partition its quorum, although the failure of one node would
-    /// not.
+    /// The innermost zone whose failure would leave the partition without a quorum, although the failure of a single
+    /// node would not.
     package func criticalZone(_ index: Int) -> String? {
         guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spare > 0 }) else { return nil }
         for zones in zoneLevels.reversed() {
@@ -202,7 +203,7 @@ package struct ClusterHealth: Sendable {
                 guard isIntact(id, in: index), let node = nodes[id], !node.isStopping, !node.isStalled else {
                     return false
                 }
-                // Of two nodes without a link, the one with fewer links is left out.
+                // If two nodes have no reliable link, exclude the node that has fewer working links.
                 return !set.contains { other in
                     guard let peer = nodes[other], peer.isUp, !areLinked(id, other) || node.unstable.contains(other)
                     else { return false }
@@ -216,7 +217,7 @@ package struct ClusterHealth: Sendable {
         }
     }
 
-    /// The number of these nodes in each zone, largest first.
+    /// The number of `voters` in each zone, largest first.
     private static func sizes(of voters: [NodeID], in zones: [NodeID: String]) -> [(name: String, count: Int)] {
         Dictionary(grouping: voters) { zones[$0] ?? "" }.map { (name: $0.key, count: $0.value.count) }
             .sorted { ($1.count, $0.name) < ($0.count, $1.name) }

@@ -35,9 +35,9 @@ package struct Dispensability: Sendable {
         /// started.
         package var lastHeartbeat: Int?
         package var isDraining = false
-        /// Up but degraded, for example by a full disk.
+        /// Whether the node is up but degraded, for example by a full disk.
         package var isDegraded = false
-        /// Sends heartbeats but cannot vote, for example because its disk hangs.
+        /// Whether the node sends heartbeats but cannot vote, for example because its disk hangs.
         package var isUnresponsive = false
         package var isRejected = false
         /// With `isolate_zones`, the zone whose nodes count as one; otherwise empty.
@@ -68,7 +68,7 @@ package struct Dispensability: Sendable {
         self.leaders = leaders
     }
 
-    /// `nil` if the cluster can work without the node. O(partitions).
+    /// Why the cluster needs the node; `nil` if it can work without the node. O(partitions).
     package func obstacle(to purpose: Purpose, _ node: NodeID) -> Obstacle? {
         let held = partitions.indices.filter { partitions[$0].contains(node) }
         switch purpose {
@@ -99,7 +99,7 @@ package struct Dispensability: Sendable {
         }
     }
 
-    /// The other replicas that are live, are not quarantined and qualify.
+    /// The other replicas that are live, are not quarantined, and satisfy `qualifies`.
     private func peers(of node: NodeID, in partition: Int, where qualifies: (Node) -> Bool) -> [NodeID] {
         partitions[partition].everyone.filter { id in
             guard id != node, let peer = nodes[id] else { return false }

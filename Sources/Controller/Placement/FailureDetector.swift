@@ -15,7 +15,7 @@ public struct FailureDetector: Sendable {
         public var replaceAfter: Int
         /// How long a node must be up before rebalancing moves replicas to it, in milliseconds.
         public var settleAfter: Int
-        /// A longer gap between two steps counts as a pause of the detector's own process. In milliseconds.
+        /// The gap between two steps above which the detector assumes that its own process was paused, in milliseconds.
         public var stall: Int
 
         public init(failAfter: Int = 3000, replaceAfter: Int = 5000) {

@@ -1,14 +1,16 @@
 /// Distinguishes partitions that have lost their leader from those in a planned leader change. Each planned change
-/// takes an election, and nodes report it one heartbeat later. Pure: the time is an input.
+/// takes an election, and nodes report the result one heartbeat later. Pure: the time is an input.
 ///
-/// Time without a leader accumulates, and four times as much time with a leader cancels it out. A partition that has a
-/// leader only briefly is therefore detected, but one that moves several times in a row is not.
+/// Time without a leader accumulates, and decays at a quarter of that rate while there is a leader. A partition that
+/// has a leader only briefly therefore counts as faulty, but a partition that moves several times in a row does not.
 public struct LeadershipGaps: Sendable {
     private static let decayDivisor = 4
-    /// A longer step counts as a pause of the controller's own process.
+    /// The maximum time that one step counts, in milliseconds. A longer gap means that the controller's own process was
+    /// paused.
     private static let longestStep = 1_000
 
-    /// The time without a leader, in milliseconds, that is too long for any planned change.
+    /// The time without a leader, in milliseconds, from which a gap counts as a fault. It is longer than any planned
+    /// change.
     public let tolerated: Int
     private var partitions: [Gap] = []
     private var lastStep: Int?
@@ -37,7 +39,7 @@ public struct LeadershipGaps: Sendable {
         }
     }
 
-    /// Whether the partition, which has no leader, has lacked one for longer than a planned change would explain.
+    /// Whether a leaderless partition has lacked a leader for longer than a planned change would explain.
     public func isFault(_ partition: Int) -> Bool {
         partitions.indices.contains(partition) && partitions[partition].milliseconds >= tolerated
     }

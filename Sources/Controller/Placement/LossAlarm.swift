@@ -3,12 +3,12 @@ public import KVProtocols
 /// Detects that at least half of the nodes have failed together. A network partition or a power failure is then more
 /// likely than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
 ///
-/// The alarm stays raised until fewer than half are still down, or an operator acknowledges it.
+/// The alarm stays raised until fewer than half of the nodes are still down, or an operator acknowledges it.
 public struct LossAlarm: Sendable {
     /// A node that is down and still holds replicas.
     public struct Loss: Hashable, Sendable {
         public var node: NodeID
-        /// When it went down, in milliseconds.
+        /// When the node went down, in milliseconds.
         public var since: Int
 
         public init(node: NodeID, since: Int) {
@@ -28,7 +28,7 @@ public struct LossAlarm: Sendable {
     public private(set) var nodes: [NodeID] = []
     private var ignored: Set<NodeID>
 
-    /// - Parameter acknowledged: `acknowledged` as an earlier process stored it.
+    /// - Parameter acknowledged: the value of `acknowledged` that an earlier process stored.
     public init(window: Int = 60_000, acknowledged: [NodeID] = []) {
         self.window = window
         ignored = Set(acknowledged)
@@ -39,10 +39,11 @@ public struct LossAlarm: Sendable {
 
     public var isRaised: Bool { !nodes.isEmpty }
 
+    /// Raises or clears the alarm, and returns the change, if any.
     /// - Parameters:
     ///   - losses: all nodes that are down and hold replicas.
     ///   - total: the number of nodes that are up or hold replicas.
-    ///   - unheard: nodes that may or may not be up.
+    ///   - unheard: the nodes that have not sent a heartbeat yet, and may or may not be up.
     public mutating func step(losses: [Loss], total: Int, unheard: Set<NodeID> = []) -> Change? {
         let down = Set(losses.map(\.node))
         ignored = ignored.filter { down.contains($0) || unheard.contains($0) }

@@ -5,7 +5,7 @@ public import KVProtocols
 ///
 /// It never changes the previous set of a move, and takes no step after which a member set would lack a live quorum.
 public struct MovePlanner: Sendable {
-    /// A node as the planner sees it. A member that is not among the nodes no longer exists.
+    /// A node as the planner sees it. A member that is missing from `Input.nodes` no longer exists.
     public struct Node: Hashable, Sendable {
         public var id: NodeID
         public var zone: String
@@ -13,9 +13,9 @@ public struct MovePlanner: Sendable {
         /// Whether the node has been up long enough to receive replicas from rebalancing.
         public var isSettled: Bool
         public var isDraining: Bool
-        /// As in `PlacementNode`.
+        /// See `PlacementNode.weight`.
         public var weight: Int
-        /// As in `PlacementNode`.
+        /// See `PlacementNode.excludesSiblings`.
         package var excludesSiblings: Bool = false
 
         public init(
@@ -97,12 +97,13 @@ public struct MovePlanner: Sendable {
             /// The leader has reported that a write quorum of the members has every record, and so does every new
             /// member that is up.
             case finish
-            /// Another node replaces a new member that has failed, or a recovery drops one that lacks the space.
+            /// Another node replaces a new member that has failed, or the move of a recovery drops a new member that
+            /// lacks the space.
             case retarget
             /// The move is reverted, because all previous members are up again, or a new member has run out of space.
             case revert
-            /// A corrupt replica leaves the partition. The step that finishes this move lets its node join again,
-            /// empty.
+            /// A corrupt replica leaves the partition. The step that finishes this move adds its node again, with an
+            /// empty replica.
             case evict
         }
 
@@ -125,8 +126,8 @@ public struct MovePlanner: Sendable {
     /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
     private var repairing: Set<Int> = []
 
-    /// - Parameter repairing: the partitions whose current move replaces failed members, as far as that is known from
-    ///   before a restart. Any other current move is completed like a planned one.
+    /// - Parameter repairing: the partitions whose current move replaces failed members, as far as the state from
+    ///   before a restart shows. Any other current move is completed like a planned move.
     public init(limit: Int = 8, limitPerNode: Int = 4, repairing: Set<Int> = []) {
         self.limit = max(1, limit)
         self.limitPerNode = max(1, limitPerNode)
@@ -148,7 +149,7 @@ public struct MovePlanner: Sendable {
         shortage = turn.shortage
         if let seen = input.isHalted ? 0 : turn.rebalance() { uneven = seen }
         for step in turn.steps where step.kind == .start(.repair) {
-            // A set that only grows loses no member that could return.
+            // Track only the moves that drop a member. A set that only grows has no failed member that could return.
             let members = step.membership.members
             if step.membership.previous?.allSatisfy(members.contains) == false { repairing.insert(step.partition) }
         }

@@ -42,8 +42,8 @@ public struct PlacementNode: Hashable, Sendable {
     }
 }
 
-/// A list of nodes in which nodes and zones are identified by index, so that the loops of `Assignment` compare
-/// integers. The nodes keep the order in which they were given.
+/// A list of nodes that identifies nodes and zones by index, so that the loops of `Assignment` compare integers. The
+/// nodes keep the order in which they were given.
 struct Roster {
     let nodes: [PlacementNode]
     let zones: Zones
@@ -58,14 +58,15 @@ struct Roster {
     /// Whether neither zones nor weights constrain the placement.
     var isUniform: Bool { zones.areDistinct && nodes.allSatisfy { $0.weight == nodes[0].weight } }
 
-    /// `nil` for a node that is not on the list: it no longer exists.
+    /// The node's index; `nil` if the node is not in the list, which means that it no longer exists.
     func position(of node: NodeID) -> Int? { index[node] }
 
     func keeps(_ node: NodeID) -> Bool { position(of: node).map { nodes[$0].keeps } ?? false }
 
     func isLive(_ node: NodeID) -> Bool { position(of: node).map { nodes[$0].isLive } ?? false }
 
-    /// Whether `left` replicas on one node are a smaller load than `right` on another, relative to their weights.
+    /// Whether `left` replicas on node `one` are a smaller load than `right` replicas on node `other`, relative to the
+    /// nodes' weights.
     func isLess(_ left: Int, of one: Int, than right: Int, of other: Int) -> Bool {
         left * nodes[other].weight < right * nodes[one].weight
     }
@@ -80,8 +81,8 @@ struct Roster {
     }
 
     /// Whether moving one replica from `old` to `new` brings both nodes closer to their shares. With equal weights,
-    /// that is the case if `old` has at least two more. Repeating such moves terminates, with the shares of Webster's
-    /// method.
+    /// that is the case if `old` has at least two more replicas than `new`. Repeating such moves terminates, and yields
+    /// the shares of Webster's apportionment method.
     func improvesBalance(_ load: [Int], from old: Int, to new: Int) -> Bool {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }

@@ -42,7 +42,8 @@ struct PlannerPass {
         if let leader = input.leaders[partition]?.node { sending[leader, default: 0] += change }
     }
 
-    /// Whether the limits allow this move to begin. A move that copies nothing doesn't count.
+    /// Whether the limits allow this move to begin. A change without a joint membership copies nothing, so the limits
+    /// don't apply to it.
     private func isWithinLimits(_ partition: Int, for next: Membership) -> Bool {
         guard next.isJoint else { return true }
         // Without an intact replica the move could not finish, and would make the remaining keys unavailable.
@@ -63,7 +64,7 @@ struct PlannerPass {
         return membership.canWork(with: live, policy: input.policy)
     }
 
-    /// The conditions for every step that chooses members.
+    /// Whether `next` has a live quorum and respects zone isolation. Every step that chooses members requires both.
     private func isSafe(_ next: Membership, for partition: Int) -> Bool {
         hasQuorum(next) && isolation.allows(next.members, after: partitions[partition])
     }
@@ -124,17 +125,18 @@ struct PlannerPass {
         }
     }
 
-    /// Whether a new member that is up is still receiving data. The move could finish with a quorum that excludes it.
-    /// However, a leaving member is useful until the new one is complete, and the copying should count towards the
-    /// limits. The move does not wait for a member that has no disk space left, or whose heartbeats do not reach the
-    /// controller.
+    /// Whether the move must wait for a new member that is up and still receiving data. The move could finish with a
+    /// quorum that excludes this member. However, a leaving member is useful until its replacement is complete, and the
+    /// copying should count towards the limits. The move does not wait for a member that has no disk space left, or
+    /// whose heartbeats do not reach the controller.
     private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
         membership.newcomers.contains {
             condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
         }
     }
 
-    /// Previous members that are up come first, as they need not copy anything.
+    /// Replaces the failed new members of a move. It prefers previous members that are up, because they need not copy
+    /// anything.
     private mutating func retarget(_ partition: Int, previous: [NodeID]) {
         let membership = partitions[partition]
         let lost = membership.members.filter(isLost)
@@ -233,11 +235,12 @@ struct PlannerPass {
         else { return 0 }
         var nodes = placementNodes(settledOnly: true)
         let sets = partitions.map(\.members)
-        // A node that settles within seconds would change the target, so rebalancing waits for it.
+        // A node that is about to become settled would change the target assignment, so rebalancing waits for it.
         guard input.nodes.allSatisfy({ $0.isSettled || !$0.condition.isLive }),
             sets.allSatisfy({ set in set.allSatisfy { !draining.contains($0) } }), !isFirstMap(sets, nodes)
         else { return 0 }
-        // A target that does not fit would never be reached.
+        // Exclude the nodes that are short of space, because a target assignment that does not fit would never be
+        // reached.
         let tight: Set<NodeID> = space.tightNodes
         for index in nodes.indices where tight.contains(nodes[index].id) { nodes[index].accepts = false }
         let targets = Assignment.balanced(sets, nodes: nodes, replicas: input.policy.replicas)
@@ -259,11 +262,11 @@ struct PlannerPass {
         return waiting
     }
 
-    /// The first map is not rebalanced, although its counts may differ by more than one if the number of partitions is
-    /// not a multiple of the number of nodes.
+    /// Whether `sets` is the initial assignment. The first map is not rebalanced, although its counts may differ by
+    /// more than one if the number of partitions is not a multiple of the number of nodes.
     private func isFirstMap(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
         let taking = nodes.filter(\.accepts)
-        // Any other first map is balanced already, and is expensive to recompute.
+        // A first map with zones or weights is balanced already, and is expensive to recompute.
         guard Roster(taking).isUniform else { return false }
         return sets == Assignment.initial(nodes: taking, partitions: sets.count, replicas: input.policy.replicas)
     }

@@ -12,7 +12,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         /// Whether the node's data directory was restored from an older copy.
         public var isRestored: Bool
         public var holdings: Holdings
-        /// Whether it knows that an earlier recovery has dropped it.
+        /// Whether the node knows that an earlier recovery has dropped it.
         package var isLeftBehind = false
 
         public init(node: PlacementNode, isRestored: Bool, holdings: Holdings) {
@@ -33,8 +33,8 @@ public struct RecoveryPlan: Hashable, Sendable {
     package private(set) var lost: [Int] = []
     /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
     package private(set) var withoutQuorum: [Int] = []
-    /// The members of the partitions in `incomplete` and `withoutQuorum` that the cluster continues without. If one of
-    /// them were still serving, two member sets would serve concurrently.
+    /// The nodes that the recovery drops from the partitions in `incomplete` and `withoutQuorum`. If one of these nodes
+    /// were still serving, two member sets would serve concurrently.
     public private(set) var absent: [NodeID] = []
 
     /// - Parameters:
@@ -108,7 +108,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         return ClusterHealth(partitions: [], policy: policy, nodes: nodes)
     }
 
-    /// Whether the node had all keys of the partition at some time. A replica that is being copied has only some.
+    /// Whether the node had all keys of the partition at some time. A replica that is being copied has only some of the
+    /// keys.
     private static func isComplete(_ held: Holdings.Partition?, on node: NodeID, _ base: [Membership]) -> Bool {
         guard let held, held.isQuarantined != true, held.hasRecords || held.membership.contains(node) else {
             return false
@@ -134,8 +135,9 @@ public struct RecoveryPlan: Hashable, Sendable {
         return newest
     }
 
-    /// The membership if all acknowledged writes are present. The members stay the same, and those with intact data
-    /// directories supply the data. A member whose directory was restored drops its replica and receives a new one.
+    /// The membership for a partition whose intact replicas form a quorum, and so have all acknowledged writes. The
+    /// members stay the same, and those with intact data directories supply the data. A member whose directory was
+    /// restored drops its replica and receives a new one.
     private static func whole(
         _ base: [Membership], epoch: UInt64, quorum: Quorum, sound: [NodeID], restored: Set<NodeID>
     ) -> Membership {
@@ -153,8 +155,9 @@ public struct RecoveryPlan: Hashable, Sendable {
             previousQuorum: .recovery)
     }
 
-    /// The intact replicas supply all data, and the other replicas start empty. Those that responded are still listed
-    /// as previous members, so that they have left the old membership before the new one commits a write.
+    /// The membership for a partition whose intact replicas have all acknowledged writes, but no quorum. The intact
+    /// replicas supply all data, and the other replicas start empty. All old members that responded are still listed as
+    /// previous members, so that they have left the old membership before the new membership commits a write.
     private static func replacing(
         _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], responded: Set<NodeID>
     ) -> Membership {
@@ -168,7 +171,8 @@ public struct RecoveryPlan: Hashable, Sendable {
             previousQuorum: .recovery)
     }
 
-    /// The membership in which every node in `holders` supplies its data, and no node drops any data.
+    /// The membership for a partition that may have lost writes. Every node in `holders` supplies its data, and no node
+    /// drops any data.
     private static func rest(epoch: UInt64, members: [NodeID], holders: [NodeID], quorum: Quorum) -> Membership {
         let previous = Array(holders.prefix(maximumNodes - members.count))
         let nodes = members + previous.filter { !members.contains($0) }

@@ -19,7 +19,7 @@ package struct ReplicaGaps: Sendable {
 
     package init(tolerated: Int) { self.tolerated = tolerated }
 
-    /// O(partitions).
+    /// Updates the state of every partition. O(partitions).
     package mutating func step(_ partitions: [ClusterHealth.Partition], isMoving: (Int) -> Bool, now: Int) {
         if gaps.count != partitions.count { gaps = [Gap](repeating: Gap(), count: partitions.count) }
         for (index, partition) in partitions.enumerated() {
@@ -33,8 +33,8 @@ package struct ReplicaGaps: Sendable {
         }
     }
 
-    /// A partition stays incomplete until its replicas are in sync again, so the moves of a rebuild do not count as
-    /// planned.
+    /// The state of a partition's replicas. A partition stays incomplete until its replicas are in sync again, so the
+    /// moves of a rebuild do not count as planned.
     package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
         if partition.lacksReplica { return .incomplete }
         if partition.isInSync == true { return .complete }

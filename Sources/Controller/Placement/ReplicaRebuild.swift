@@ -1,8 +1,8 @@
 public import KVProtocols
 
-/// The memberships by which a quarantined replica is rebuilt (rule 15 of docs/maintainers/protocol.md): it leaves its
-/// partition and joins again. Both steps are ordinary moves, so the replica is wiped only after the other members are
-/// proven to hold every committed write.
+/// Computes the memberships that rebuild a quarantined replica (rule 15 of docs/maintainers/protocol.md): the replica
+/// leaves its partition and joins again. Both steps are ordinary moves, so the replica is wiped only after the other
+/// members are proven to hold every committed write.
 public struct ReplicaRebuild: Sendable {
     private let membership: Membership
     /// The nodes whose replica is quarantined.
@@ -25,7 +25,7 @@ public struct ReplicaRebuild: Sendable {
         return membership.moving(to: membership.members.filter { $0 != node })
     }
 
-    /// Redirects a move that would drop an intact replica and keep a corrupt one; `nil` for any other move.
+    /// Redirects a move that would drop an intact replica and keep a corrupt replica; `nil` for any other move.
     public func keepingIntactReplica() -> Membership? {
         guard let node = membership.members.first(where: corrupt.contains),
             let kept = leaving.first(where: intact.contains)

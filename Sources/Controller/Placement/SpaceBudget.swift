@@ -1,6 +1,7 @@
 package import KVProtocols
 
-/// The single rule for whether a node has space for another replica. Moves and their forecasts all use it.
+/// Determines whether a node has space for another replica. It is the only implementation of this rule: moves and their
+/// forecasts all use it.
 package struct SpaceBudget: Hashable, Sendable {
     package static let unlimited = SpaceBudget(available: [:], sizes: [])
 
@@ -46,8 +47,8 @@ package struct SpaceShortage: Hashable, Sendable {
 
     package init() {}
 
-    /// Whether the partition cannot grow to a new policy's size. It then keeps its quorums too, because larger ones
-    /// without further replicas would survive fewer failures.
+    /// Whether the partition keeps its quorum sizes, because it cannot grow to a new policy's size. With larger quorums
+    /// but no further replicas, it would survive fewer failures.
     package func keepsQuorum(of partition: Int, _ membership: Membership, policy: ReplicationPolicy) -> Bool {
         partitions.contains(partition) && membership.members.count < policy.replicas
     }

@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// The rule of `isolate_zones`: no change adds a replica to a zone that its set already uses. A set that already has
-/// several replicas in one zone may keep them, because shrinking it would be worse.
+/// Enforces `isolate_zones`: no change adds a replica in a zone that the member set already uses. A set that already
+/// has several replicas in one zone may keep them, because shrinking the set would be worse.
 package struct ZoneIsolation: Sendable {
     /// The zones of only those nodes that have `excludesSiblings` set.
     private let zones: [NodeID: String]

@@ -1,6 +1,6 @@
 /// The nested zones of a list of nodes, which are identified by position. `rack2/m7` is the zone `m7` within `rack2`.
 struct Zones {
-    /// Any further slashes are part of the innermost name.
+    /// The maximum number of zone levels. Any further slashes are part of the innermost name.
     private static let maximumDepth = 4
 
     /// For each level, outermost first, the number of each node's zone.
@@ -20,14 +20,14 @@ struct Zones {
         }
     }
 
-    /// Each node's zone at every level that has more than one, outermost first. Empty if no node has a zone.
+    /// For each level that has more than one zone, outermost first, the zone of each node. Empty if no node has a zone.
     static func levels<Node>(of names: [Node: String]) -> [[Node: String]] {
         let paths: [Node: [Substring]] = names.mapValues { $0.split(separator: "/", maxSplits: maximumDepth - 1) }
         let depths: Int = paths.values.map(\.count).max() ?? 0
         return (0..<depths).compactMap { depth in
             var zones: [Node: String] = [:]
             for (node, path) in paths {
-                // No other name begins with a slash, so a node without a zone gets one of its own.
+                // A node without a zone gets a unique zone name, because no other name begins with a slash.
                 zones[node] = path.isEmpty ? "/\(node)" : path.prefix(depth + 1).joined(separator: "/")
             }
             return Set(zones.values).count > 1 ? zones : nil
@@ -39,8 +39,8 @@ struct Zones {
 
     func areSame(_ one: Int, _ other: Int) -> Bool { levels.allSatisfy { $0[one] == $0[other] } }
 
-    /// The number of levels at which `node` shares a zone with one of `members`, ignoring the member `leaving`.
-    /// A replica is best placed where this is lowest.
+    /// The number of levels at which `node` shares a zone with one of `members`, ignoring the member `leaving`. A
+    /// replica is best placed where the overlap is lowest.
     func overlap(of node: Int, with members: [Int], without leaving: Int? = nil) -> Int {
         levels.count { zone in members.contains { $0 != leaving && zone[$0] == zone[node] } }
     }

@@ -49,7 +49,8 @@ public enum WebUI {
         }
     }
 
-    /// A 64-bit FNV-1a hash. The tag only distinguishes versions of our own files, so it need not resist an attacker.
+    /// The ETag of a file: a 64-bit FNV-1a hash. The tag only distinguishes versions of our own files, so it need not
+    /// resist an attacker.
     static func etag(_ bytes: [UInt8]) -> String {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in bytes {

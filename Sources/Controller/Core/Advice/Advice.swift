@@ -1,11 +1,11 @@
 package import KVDocuments
 import KVProtocols
 
-/// Every step that the status, `kv recover` and the console recommend in an incident. Other messages only refer to
-/// these steps.
+/// Builds every step that `kv status`, `kv recover` and the console recommend in an incident. Other messages only refer
+/// to these steps.
 ///
-/// No step that brings back a node can create a cluster, or let a dropped node serve its old data. The generated
-/// operator in Tests/System/Operator follows the steps that its incidents call for.
+/// A step that brings a node back never creates a cluster, and never lets a dropped node serve its old data. The tests
+/// in Tests/System/Operator generate incidents, and repair them by following these steps.
 package struct Advice {
     typealias Command = AdviceDocument.Command
 
@@ -20,18 +20,18 @@ package struct Advice {
 
     // MARK: Nodes
 
-    /// The steps for a member that is down. They do not depend on whether it still has its data.
+    /// The steps to restart a member that is down. They are the same whether or not the member still has its data.
     func restart(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
         let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
-        // Without a controller, a wiped node counts as down even if its network works, and a later step applies to it.
+        // Without a controller, a wiped node counts as down even if its network works. A later step covers such a node.
         let runs: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
         guard !view.isJoined(node) else {
             let text =
                 "To bring back \(name), repair its network if it \(runs). If it is stopped and has its data, \(usually)"
             return [AdviceDocument(when: .hasDirectory, [name], text, start(node))]
         }
-        // Only the first node creates a cluster, but it does so as soon as the other configured nodes report.
+        // Only the first node creates a cluster, but it does so as soon as the other configured nodes send heartbeats.
         let mayHelpCreate: Bool =
             map.system != nil && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.isJoined))
         let text: String =
@@ -53,7 +53,7 @@ package struct Advice {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
             + "Its data is moved aside, not deleted" + Self.requiredRelease(on: node)
-        // The operator may have read this at the control port of the node that is now to be stopped.
+        // The operator may have read this advice from the control port of the node that they must now stop.
         let target: [String] = view.settings.mode == .separate ? [] : ["--url", urls(besides: node)]
         let commands: [Command] =
             view.isJoined(node) ? invitation(node, target: target) : [rejoin(node, asNew: true)] + start(node)
@@ -117,8 +117,8 @@ package struct Advice {
                 + "changes nothing yet", [Command("kv recover")])
     }
 
-    /// The restore is limited to the lost partitions, because in other partitions it would bring back keys that were
-    /// deleted after the snapshot.
+    /// The step to restore a snapshot. The restore is limited to the lost partitions, because in other partitions it
+    /// would bring back keys that were deleted after the snapshot.
     static func restore(_ lost: [Int]) -> AdviceDocument {
         AdviceDocument(
             when: .hasBackup, [],
@@ -146,7 +146,7 @@ package struct Advice {
 
     // MARK: Without a cluster map
 
-    /// The steps for a `kv status` that no process responds to.
+    /// The steps to show when no process responds to `kv status`.
     package static var withoutResponse: [AdviceDocument] {
         let commands: [Command] = [
             command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
@@ -191,7 +191,8 @@ package struct Advice {
 
     // MARK: Formatting
 
-    /// Earlier releases lack `kv rejoin`, and cannot join with a second invitation.
+    /// A sentence that names the required release, if the node has no `launch` information; otherwise empty. Earlier
+    /// releases lack `kv rejoin`, and cannot join with a second invitation.
     private static func requiredRelease(on node: NodeInfo) -> String {
         node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
     }

@@ -36,7 +36,7 @@ package struct PlanAdvice {
             + "unless a process runs on that node's old data"
     }
 
-    /// The options that confirm this plan, and no other.
+    /// The command-line options that confirm exactly this plan.
     var confirmation: [String] {
         guard plan.incomplete.isEmpty else { return ["--accept-loss"] + (plan.plan.map { ["--plan", $0] } ?? []) }
         return Self.option("stopped", plan.mustBeOff)

@@ -4,7 +4,7 @@ import KVProtocols
 
 /// Selects the steps for `GET /health`.
 struct StatusAdvice {
-    /// The maximum number of nodes that get steps. The steps for further nodes appear as the first ones return.
+    /// The maximum number of nodes for which steps are shown. Steps for further nodes appear as the first nodes return.
     private static let maximumNodes = 8
 
     let view: ClusterView
@@ -60,7 +60,8 @@ struct StatusAdvice {
         if admission.superseded.contains(node.name), admission.rejections[node.name] != nil {
             return [advice.replace(node.info)]
         }
-        // A process that sends heartbeats is down for a separately reported reason, which a restart would not fix.
+        // A node that counts as down although it sends heartbeats has a problem that is reported separately, and that a
+        // restart would not fix.
         guard !admission.rejections.wasRejected(node.name, after: view.now - view.settings.failAfterMilliseconds),
             view.detector.status(of: node.id)?.isFailing != true, view.blockage(of: node.id) == nil
         else { return [] }

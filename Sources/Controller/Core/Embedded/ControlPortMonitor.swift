@@ -6,7 +6,8 @@ import KVProtocols
 /// If most connected peers are silent, this node's control port is the likely cause. Times are in milliseconds.
 struct ControlPortMonitor {
     private static let retryInterval = 1_000
-    /// In units of `fail_after_ms`. If all control ports are blocked, the controller tries each one at this interval.
+    /// The delay before this node transfers leadership again in a later term, in units of `fail_after_ms`. If all
+    /// control ports are blocked, the controller tries each port at this interval.
     private static let cooldown = 20
 
     /// The observations since this node became the active controller.
@@ -26,7 +27,7 @@ struct ControlPortMonitor {
 
     /// The peers whose missing heartbeats must not count as a failure.
     var exempt: Set<NodeID> { tenure.exempt }
-    /// The peers that cannot reach the control port. Empty unless they are the majority of the connected ones.
+    /// The peers that cannot reach the control port. Empty unless they are the majority of the connected peers.
     var blocked: [NodeID] { tenure.blocked }
 
     mutating func hear(_ node: NodeID) {
@@ -34,7 +35,8 @@ struct ControlPortMonitor {
         tenure.exempt.remove(node)
     }
 
-    /// Call on every tick of the active controller, before it detects failures.
+    /// Updates how long each connected peer has been silent. Call it on every tick of the active controller, before
+    /// failure detection.
     mutating func step(connected: Set<NodeID>, limits: FailureDetector.Limits, now: Int) {
         let gap = now - (tenure.steppedAt ?? now)
         let elapsed = gap > limits.stall ? 0 : gap
@@ -53,8 +55,8 @@ struct ControlPortMonitor {
         tenure.blocked = majority(silentFor: limits.failAfter)
     }
 
-    /// The replica to transfer leadership to, if a transfer is due. Leadership goes around a ring, so that two blocked
-    /// nodes do not pass it back and forth. A retry skips the candidate that did not take over.
+    /// Returns the replica to transfer leadership to, if a transfer is due. Leadership goes around a ring, so that two
+    /// blocked nodes do not pass it back and forth. A retry skips the candidate that did not take over.
     mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
         guard !blocked.isEmpty, now >= cooldownEnd else { return nil }
         if let requestedAt = tenure.requestedAt, now < requestedAt + Self.retryInterval { return nil }
@@ -66,7 +68,7 @@ struct ControlPortMonitor {
         return ring[(tenure.attempts - 1) % ring.count]
     }
 
-    /// Call while another node is the leader.
+    /// Discards the observations, but keeps the cooldown. Call it while another node is the leader.
     mutating func endTenure() {
         cooldownEnd = tenure.cooldownEnd ?? cooldownEnd
         tenure = Tenure()

@@ -49,12 +49,14 @@ package actor EmbeddedController {
     /// Saves the newest events. Call it before the node transfers its leadership.
     package func flush() { core.active()?.flush() }
 
-    /// The controller, if it runs on this node. Use it for one request, and not for heartbeats, ticks or a recovery.
+    /// The controller, if it is active on this node. Use the result for a single request, and not for heartbeats, ticks
+    /// or a recovery.
     package func active() -> Controller? {
         core.active().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
     }
 
-    /// Whether the controller runs on this node and responds. This does not wait for its queue, and may be a tick old.
+    /// Whether the controller is active on this node and responsive. Reading this does not wait for the controller's
+    /// queue, so the value may be one tick old.
     nonisolated package var isActive: Bool {
         isLeading.load(ordering: .relaxed) && !executor.isStalled && system.status.term != nil
     }
@@ -68,7 +70,7 @@ package actor EmbeddedController {
     /// - Parameter member: see `Advice.withoutMap`.
     package func foundingStatus(member: String?) -> FoundingStatus { core.foundingStatus(member: member) }
 
-    /// Lets this process create the cluster although `allow_bootstrap` is false.
+    /// Allows this process to create the cluster even if `allow_bootstrap` is false.
     /// - Throws: `.conflict` unless this is the first node of the configuration.
     package func bootstrap() throws(ControllerError) -> BootstrapProgress { try core.bootstrap() }
 

@@ -3,18 +3,19 @@ import KVPlacement
 package import KVProtocols
 package import Logging
 
-/// Decides which `ControllerCore`, if any, runs in a node. Synchronous and deterministic like that class, so that the
-/// cluster simulation runs it. `EmbeddedController` documents the operations.
+/// Decides which `ControllerCore`, if any, runs in a node. Like `ControllerCore`, it is synchronous and deterministic,
+/// so that the cluster simulation can run it. `EmbeddedController` documents the operations.
 package final class EmbeddedCore {
     private enum Role {
         case idle
         case founding(ControllerCore)
-        /// Survives a re-election of this node if the stored state is unchanged.
+        /// This node runs the active controller. The core survives a re-election of this node if the stored state is
+        /// unchanged.
         case leading(ControllerCore, SystemPersistence)
     }
 
-    /// The pause after a takeover that blocked for at least this long and then failed. Without it, each waiting call
-    /// would retry the takeover, and calls would queue up without bound.
+    /// The backoff after a takeover that blocked for at least this long and then failed. Without a backoff, each
+    /// waiting call would retry the takeover, and calls would queue up without bound.
     private static let takeoverPauseMilliseconds: Int = 1_000
 
     private let name: String
@@ -27,11 +28,13 @@ package final class EmbeddedCore {
     private var role = Role.idle
     private var founding: Founding
     private var port = ControlPortMonitor()
-    /// Takes precedence over the role, because the recovery's fence ends all leadership.
+    /// The core that is running a recovery. It takes precedence over `role`, because the recovery's fence ends all
+    /// leadership.
     private var recovering: ControllerCore?
-    /// The map that results from creating or recovering the cluster, until this node has saved it.
+    /// The map that results from creating or recovering the cluster. It is kept until this node has saved it.
     private var seedMap: ClusterMap?
-    /// The cluster that each sender claims. Lets a node without data recover the cluster of its peers.
+    /// The cluster ID in each peer's heartbeats, by node name. It lets a node without data recover the cluster of its
+    /// peers.
     private var peersClusters: [String: UInt64] = [:]
     private var claimants = Claimants()
     private var loggedFailure: String?
@@ -72,7 +75,7 @@ package final class EmbeddedCore {
         return takeOver(term)
     }
 
-    /// Whether the last call of `active` left a controller running. Unlike that call, this never blocks.
+    /// Whether a controller was running after the last call of `active`. Unlike `active`, this never blocks.
     var isLeading: Bool { if case .leading = role { true } else { false } }
 
     /// See `Heartbeat.hearsCluster`.
@@ -89,7 +92,7 @@ package final class EmbeddedCore {
                 settings, awaited: founding.awaited, mayCreate: founding.mayBeNew(now: now), member: member))
     }
 
-    /// Call every 100 ms.
+    /// Performs the periodic work. Call it every 100 ms.
     package func tick() {
         if case let status = system.status, status.term == nil, status.leader != nil { port.endTenure() }
         guard recovering == nil else { return }
@@ -141,22 +144,23 @@ package final class EmbeddedCore {
         if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
             system.notePeer(heartbeat)
         }
-        // The founder shares its first map only after saving it. If it lost the map in a crash, it could not make the
-        // nodes without that map wait for it.
+        // The founder, the node that creates the cluster, shares the first map only after saving it. If the founder
+        // lost a shared map in a crash, it could not make the nodes without that map wait for it.
         let isPrivate = founding.isPossible && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
         guard founding.isPossible else { throw .notActive }
         return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
     }
 
-    /// Handles a heartbeat whose sender has dropped this node in a recovery, and returns whether it was one. No
-    /// controller on this node may send such a sender a verdict.
+    /// Returns whether the sender has dropped this node in a recovery, and if so, records that. No controller on this
+    /// node may send a verdict to such a sender.
     private func reportsDrop(_ heartbeat: Heartbeat) -> Bool {
         let status: SystemStatus = system.status
         guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
             heartbeat.dropped?.contains(me) == true
         else { return false }
-        // A member that had dropped this node would reject its links, so this sender may be a copy of that member.
+        // A member that had dropped this node would reject links to it. If the member is still connected, the sender
+        // may therefore be a copy of that member.
         if map.isWitness(heartbeat), !status.connected.contains(heartbeat.node) {
             system.noteDrop(of: me, by: heartbeat.node)
         } else {
@@ -165,7 +169,8 @@ package final class EmbeddedCore {
         return true
     }
 
-    /// Heartbeats queue up while a core starts, and their delay would be mistaken for clock skew.
+    /// Passes a heartbeat to the core, without its timestamp during the core's first 2 s. Heartbeats queue up while a
+    /// core starts, and their delay would be mistaken for clock skew.
     private func deliver(_ heartbeat: Heartbeat, to core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
         var heartbeat = heartbeat
         if clock.monotonic() - core.view.startedAt < 2_000 { heartbeat.wallMilliseconds = nil }
@@ -190,7 +195,7 @@ package final class EmbeddedCore {
         // A newer map should raise an alarm only if no other controller has taken over.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
-        // The other verdicts make a node stop voting or give up its data, so they must not come from a stale state.
+        // Any other verdict makes a node stop voting or discard its data, so it must not come from a stale state.
         guard reply.verdict == .welcome || confirm(), case .leading(_, let persistence) = role else { throw .notActive }
         reply.ballot = persistence.term.ballot
         return reply
@@ -291,8 +296,8 @@ package final class EmbeddedCore {
         return document
     }
 
-    /// A plan must not count the data of a running peer as lost. A connected peer that sends no heartbeats here has
-    /// probably found a controller.
+    /// Throws if the plan lacks a peer that is connected to this node, because a plan must not count the data of a
+    /// running peer as lost. A connected peer that sends no heartbeats here has probably found a controller.
     private func requireWholeView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
         let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }
@@ -307,7 +312,7 @@ package final class EmbeddedCore {
 
     package func cancelRecovery() { recovering.take()?.cancelRecovery() }
 
-    /// A core that commits nothing but a recovery.
+    /// Creates a core that can commit only a recovery.
     private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
         let names: [String] = request.included + settings.nodes + peersClusters.keys.sorted()
         let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peersClusters[$0] }

@@ -1,11 +1,11 @@
 package import KVDocuments
 import KVProtocols
 
-/// What a node without a map shows in place of the cluster's status.
+/// The status that a node without a map shows instead of the cluster's status.
 package struct FoundingStatus: Sendable {
     /// Why the node will not become part of a new cluster, even if all configured nodes are running.
     package let obstacle: String?
-    /// The configured nodes that it is waiting for.
+    /// The configured nodes that this node is waiting for.
     package let awaited: [String]
     package let advice: [AdviceDocument]
 }
@@ -17,20 +17,22 @@ package struct BootstrapProgress: Sendable {
     package let obstacle: String
 }
 
-/// Decides when the first node of the configuration may create a cluster.
+/// Decides when the founder, the first node of the configuration, may create a cluster.
 ///
-/// It waits for every configured node. A majority is not enough: the founder may have been wiped, and the nodes that
-/// hold the existing cluster may be the ones that are down. A cluster that has grown by joining can outlive all
-/// configured nodes, so the founder then also waits for the heartbeats of such a cluster.
+/// The founder waits for every configured node. A majority is not enough: the founder may have been wiped, and the
+/// nodes that hold the existing cluster may be the ones that are down. A cluster that has grown through joins can
+/// outlive all configured nodes, so the founder then also waits for heartbeats from such a cluster.
 struct Founding {
     private var missing: [String]
     private var isCandidate: Bool
     private var isAllowed: Bool
     private let expectsCluster: Bool
-    /// Long enough for a node's search for its controller to time out and begin again.
+    /// How long to wait for heartbeats from an existing cluster, in milliseconds. It is long enough for a node's search
+    /// for its controller to time out and restart.
     private let wait: Int
     private var earliest: Int = 0
-    /// The last node of an existing cluster that sent a heartbeat here, and the last node that reported such a cluster.
+    /// `member` is the last node of an existing cluster that sent a heartbeat here. `witness` is the last node that
+    /// reported receiving such a heartbeat.
     private var member: (name: String, at: Int)?
     private var witness: (name: String, at: Int)?
 
@@ -60,8 +62,8 @@ struct Founding {
 
     func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
 
-    /// Whether an existing cluster has recently sent a heartbeat here. That cluster may reach only this node, which
-    /// must then report it to the founder.
+    /// Whether a node of an existing cluster has recently sent a heartbeat here. That cluster may reach only this node,
+    /// which must then notify the founder.
     func hearsCluster(now: Int) -> Bool { member.map { now < $0.at + wait } ?? false }
 
     /// Why no cluster is created even if all configured nodes are running.
@@ -87,8 +89,8 @@ struct Founding {
             member = (heartbeat.name, now)
             end()
         }
-        // A report only postpones the creation, because it may concern a first map that the founder has lost in a
-        // crash.
+        // A report from another node only postpones cluster creation, because the reported cluster may be just a first
+        // map that the founder has lost in a crash.
         if heartbeat.hearsCluster == true, isCandidate { (witness, earliest) = ((heartbeat.name, now), now + wait) }
         guard missing.contains(heartbeat.name) else { return }
         missing.removeAll { $0 == heartbeat.name }

@@ -1,16 +1,17 @@
 import KVProtocols
 
-/// Responses of a process that is not the active controller. Electing a controller needs peer links, and links need a
-/// map, so published maps must be able to spread without a controller.
+/// Builds the heartbeat replies of a process that is not the active controller. Electing a controller needs peer links,
+/// and links need a map, so published maps must be able to spread without a controller.
 enum MapRelay {
     private static let retryMilliseconds = 50
 
-    /// A reply that carries the map; `nil` unless the sender is listed in the map and has an older one.
+    /// A reply that carries the map; `nil` unless the sender is listed in the map and has an older map.
     static func reply(to heartbeat: Heartbeat, with map: ClusterMap?) -> HeartbeatReply? {
         guard let map, map.system != nil, map.cluster == heartbeat.cluster, map.epoch > heartbeat.mapEpoch,
             map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name
         else { return nil }
-        // A recovery assigns a new incarnation to a restored directory. The original machine lacks the fence.
+        // A recovery assigns a new incarnation to a restored directory. The fence distinguishes that directory from the
+        // original, which lacks the fence.
         let isSameDirectory = node.incarnation == heartbeat.incarnation && node.boot <= heartbeat.boot
         guard isSameDirectory || heartbeat.pendingFence == map.epoch else { return nil }
         var reply = hold(heartbeat)

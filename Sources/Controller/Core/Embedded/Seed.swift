@@ -2,15 +2,16 @@ import FoundationEssentials
 import KVDocuments
 import KVProtocols
 
-/// The initial content of a system partition. It is carried in the map that creates the partition. Once any node has
-/// that map, the process that created the cluster, retired or ran the recovery is no longer needed.
+/// The initial content of a system partition. It is carried in the map that creates the partition. That map comes from
+/// cluster creation, a retiring controller or a recovery. Once any node has the map, the process that produced it is no
+/// longer needed.
 struct Seed: Codable {
     private static let maximumEvents = 200
 
     var state: ControllerState
     var events: [ClusterEvent]
 
-    /// `nil` if the map has no seed.
+    /// Decodes the map's seed. Returns `nil` if the map has none.
     init?(in map: ClusterMap) throws(StorageError) {
         guard let text = map.seed else { return nil }
         self = try StateCoding.decode(Array(text.utf8))

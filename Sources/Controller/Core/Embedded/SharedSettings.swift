@@ -10,7 +10,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
     private let replaceAfter: Int
     private let movesInFlight: Int
     private let movesPerNode: Int
-    /// Absent while it is off, so that the encoding and the checksum equal those of older releases.
+    /// `nil` while the setting is off, so that the encoding and the checksum equal those of older releases.
     private let isolatesZones: Bool?
 
     init(_ settings: ControllerSettings) {
@@ -24,8 +24,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
         isolatesZones = settings.isolatesZones ? true : nil
     }
 
-    /// The settings in a member's latest heartbeat, if they differ from the stored ones and are within the limits of a
-    /// configuration file.
+    /// The settings in a member's latest heartbeat, if they differ from the stored settings and are in the range that a
+    /// configuration file allows.
     static func reported(in view: ClusterView) -> SharedSettings? {
         let stored = view.state.settings?.checksum
         for member in view.state.members {
@@ -54,8 +54,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
-    /// Whether the settings in a node's configuration file differ from these. Invited, admitted and removed names are
-    /// ignored.
+    /// Whether the settings in a node's configuration file differ from `self`. The comparison of the node lists ignores
+    /// invited, admitted and removed nodes.
     func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
         // A node with a control port sends the text of its settings within seconds.
@@ -83,7 +83,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
 }
 
 extension ControllerSettings {
-    /// Identifies the settings that must match in all configuration files before an embedded controller applies them.
+    /// The checksum of the settings that must match in all configuration files before an embedded controller applies
+    /// them.
     package var checksum: UInt32 { SharedSettings(self).checksum }
 
     /// The shared settings as JSON, for `Heartbeat.settings`.

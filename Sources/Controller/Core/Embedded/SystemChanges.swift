@@ -11,7 +11,7 @@ struct SystemChanges {
     let store: StateStore
     let view: ClusterView
 
-    /// The current map with a new system partition on some of these nodes.
+    /// The current map, plus a new system partition whose replicas are chosen from the nodes in `names`.
     func seedMap(on names: [String], isRecovery: Bool = false) throws(ControllerError) -> ClusterMap {
         let map = try view.currentMap()
         let hosts = view.orderedMembers.filter { names.contains($0.name) && $0.controlAddress != nil }
@@ -68,14 +68,15 @@ struct SystemChanges {
         }
     }
 
-    /// Stores the settings if all configuration files have them. Returns whether the stored ones changed.
+    /// Stores the settings if all configuration files agree on them. Returns whether the stored settings changed.
     func adopt(_ settings: SharedSettings) throws(ControllerError) -> Bool {
         guard settings != store.state.settings, !store.isReadOnly, settings.isUnanimous(view) else { return false }
         try store.commit { state, _ in state.settings = settings }
         return true
     }
 
-    /// A new replica that cannot vote could leave the cluster without a controller.
+    /// Whether the node could vote as a new replica. A new replica that cannot vote could leave the cluster without a
+    /// controller.
     private func isReady(_ node: NodeID, leader: NodeID) -> Bool {
         guard let report = view.reports[node], report.mapEpoch > 0, report.isStopping != true else { return false }
         return report.unreachable?.contains(leader) != true && view.reports[leader]?.unreachable?.contains(node) != true

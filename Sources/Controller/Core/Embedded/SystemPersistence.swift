@@ -1,10 +1,11 @@
 import KVDocuments
 import KVProtocols
 
-/// The controller's state in the system partition.
+/// Stores the controller's state in the system partition.
 ///
-/// State and map are one record, and every write is conditional on the version that was read. Two controllers can
-/// therefore never both commit a successor of one map. After any failure, this object rejects all further writes.
+/// The state and the map share one record, and every write is conditional on the version that was read. Two controllers
+/// can therefore never both commit a successor of the same map. After any failure, this object rejects all further
+/// writes.
 final class SystemPersistence: StatePersistence {
     struct Head: Codable, Equatable {
         var state: ControllerState
@@ -53,7 +54,7 @@ final class SystemPersistence: StatePersistence {
         return StoredState(state: head.state, map: head.map, events: events)
     }
 
-    /// Verifies with a majority that no other controller has written since this one did.
+    /// Verifies with a majority that no other controller has written since this controller's last read or write.
     func confirm(in current: SystemStatus.Term) throws(StorageError) {
         // Values are compared, because an election may rewrite a record under a new version.
         for number in 0..<(current == term ? Self.headRecord + 1 : Self.eventRecords.upperBound) {
@@ -72,7 +73,8 @@ final class SystemPersistence: StatePersistence {
         } else if zip(state.nodes, saved.state.nodes).contains(where: Self.hasAdvanced) {
             try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecord)
         } else {
-            // A change that has no effect on a stale state may have one on the current state.
+            // There is nothing to write, but the state must be current: a change that has no effect on a stale state
+            // may affect the current state.
             return try confirm(in: term)
         }
         self.saved = head
@@ -82,7 +84,7 @@ final class SystemPersistence: StatePersistence {
         for segment in log.dirty.sorted() { try save(segment, of: log) }
     }
 
-    /// A recovered state seeds a new system partition. The old one is fenced.
+    /// Only revokes this object: a recovered state seeds a new system partition, and the old partition is fenced.
     func replace(_ state: ControllerState, map: ClusterMap) { revoke() }
 
     @discardableResult
@@ -95,7 +97,8 @@ final class SystemPersistence: StatePersistence {
         try write(log.events(inSegment: segment), to: Self.eventRecords.lowerBound + Int(segment))
     }
 
-    /// A seed is valid only for the membership that it was published with.
+    /// Writes the map's seed as the partition's first content. A seed is valid only for the membership that it was
+    /// published with.
     private func writeSeed() throws(StorageError) -> Head {
         guard var map = system.status.map, map.system?.epoch == term.epoch, let seed = try Seed(in: map) else {
             throw revoke()

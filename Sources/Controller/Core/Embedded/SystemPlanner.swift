@@ -3,7 +3,8 @@ import KVProtocols
 
 /// Chooses the replicas of the system partition: five, three or one, in as many zones as possible.
 ///
-/// A move is never redirected or reverted. Committing that would need both quorums, and with both the move finishes.
+/// A move is never redirected or reverted. Committing such a change would need the old and the new quorum, and if both
+/// are available, the move finishes anyway.
 struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
@@ -39,7 +40,8 @@ struct SystemPlanner {
         let usable = nodes.filter { !$0.isDraining && $0.condition != .lost }
         let kept = Self.onePerZone(current.compactMap { id in usable.first { $0.id == id } })
         var pool = Self.onePerZone(kept + usable.filter { $0.condition == .up && !current.contains($0.id) })
-        // A failed replica without a substitute stays: a single replica would be a single point of failure.
+        // A failed replica stays if no node can replace it, because shrinking to one replica would create a single
+        // point of failure.
         let leaving: [MovePlanner.Node] = current.filter { id in !kept.contains { $0.id == id } }.map { id in
             nodes.first { $0.id == id } ?? MovePlanner.Node(id: id)
         }

@@ -2,14 +2,14 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// The system partition's part of the cluster's health.
+/// Reports the health of the system partition.
 struct SystemReport {
     let view: ClusterView
 
     func reasons() -> [Reason] {
         if let standby = StandbyReport(view) { return [standby.reason] }
         guard let system = view.clusterMap?.system else { return [] }
-        // Nodes that are down have reasons of their own.
+        // Nodes that are down are reported separately.
         guard system.everyone.contains(where: { view.clusterMap?.node($0) == nil }) else { return [] }
         return [Reason(.underReplicated, "The controller's state is under-replicated")]
     }
@@ -48,7 +48,8 @@ struct SystemReport {
         return "the controller would have no quorum without \(name)"
     }
 
-    /// A single replica may stop, because it could never be upgraded otherwise.
+    /// Throws if the system partition would have no quorum without the node. If the partition has only one replica,
+    /// that node may stop anyway, because it could never be upgraded otherwise.
     func requireQuorum(without name: String) throws(ControllerError) {
         guard view.clusterMap?.system?.everyone.count != 1, let reason = objection(toLosing: name) else { return }
         throw ControllerError(.conflict, "Cannot hand over: \(reason). Start or repair the other nodes first.")

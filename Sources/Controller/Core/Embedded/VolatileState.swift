@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// The initial state of a controller that creates or recovers a cluster. The controller's result becomes durable as a
+/// The in-memory state of a controller that creates or recovers a cluster. The controller's result becomes durable as a
 /// `Seed`.
 struct VolatileState: StatePersistence {
     var content = StoredState()
@@ -12,7 +12,8 @@ struct VolatileState: StatePersistence {
 }
 
 extension VolatileState {
-    /// The state as far as this node knows it. The map of the local record is not used, because it may be uncommitted.
+    /// Builds the state from this node's map and its local copy of the head record. The map inside that record is not
+    /// used, because it may be uncommitted.
     init(_ map: ClusterMap, record: SystemResponse) throws(StorageError) {
         var state = ControllerState(cluster: map.cluster, name: map.name)
         if let seed = try Seed(in: map) {

@@ -1,7 +1,8 @@
 import KVDocuments
 import KVProtocols
 
-/// Turns audit records into events. The process that performed the action has already logged it.
+/// Turns audit records into events. It writes no log lines, because the process that performed the action has already
+/// logged it.
 struct AuditEvents {
     let store: StateStore
 
@@ -16,7 +17,7 @@ struct AuditEvents {
     func record(_ record: AuditRecord) -> Bool {
         guard let map = store.clusterMap, !store.isRetired else { return false }
         let record = record.truncated
-        // A node repeats its records if a reply is lost.
+        // A node resends its records if a reply is lost.
         let isKnown = store.events.eventLog.events.contains { $0.audit?.id == record.id }
         guard map.level >= ClusterLevel.auditEvents, !isKnown else { return true }
         var audit = ClusterEvent.Audit(
@@ -31,7 +32,8 @@ struct AuditEvents {
         return true
     }
 
-    /// The client's text comes last, so that it cannot be mistaken for another part of the message.
+    /// The event's message. Client-supplied text comes last, so that it cannot be mistaken for another part of the
+    /// message.
     private static func message(of record: AuditRecord) -> String {
         let token = record.token.map { " by the token \($0)" } ?? ""
         let outcome = record.outcome == "ok" ? "" : " (outcome \(record.outcome))"

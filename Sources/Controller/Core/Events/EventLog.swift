@@ -19,8 +19,8 @@ struct EventLog {
 
     init() {}
 
-    /// Continues a stored log. Clients may have seen events of the last second before a crash that were never stored,
-    /// so their IDs are not reused.
+    /// Continues a stored log. The next ID skips ahead, because clients may have seen events from the last second
+    /// before a crash that were never stored, and their IDs must not be reused.
     init(stored: [ClusterEvent]) {
         let ordered: [ClusterEvent] = stored.sorted { $0.id < $1.id }
         var routine: [ClusterEvent] = []
@@ -55,7 +55,8 @@ struct EventLog {
         return event
     }
 
-    /// Removes the oldest event of the most frequent action and token, so that a flood displaces only its own kind.
+    /// Enforces `routineCapacity` by removing the oldest event of the most frequent action and token, so that a flood
+    /// displaces only events of its own kind.
     private static func trimRoutine(_ events: inout [ClusterEvent]) {
         let routine: [Int] = events.indices.filter { events[$0].isRoutine }
         guard routine.count > routineCapacity else { return }

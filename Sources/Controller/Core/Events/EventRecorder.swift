@@ -23,7 +23,7 @@ final class EventRecorder {
         Self.write(event, to: logger)
     }
 
-    /// Writes no log line, because the process that performed the action has written one.
+    /// Adds an audit event. It writes no log line, because the process that performed the action has already logged it.
     func append(_ audit: ClusterEvent.Audit, _ message: String) {
         _ = eventLog.append(.audit, .info, message, node: nil, audit: audit, wall: clock.wall())
     }

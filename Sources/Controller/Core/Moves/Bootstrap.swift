@@ -20,7 +20,7 @@ struct Bootstrap {
     /// Why no cluster is created, however many nodes are running.
     func obstacle(_ view: ClusterView) -> String? {
         if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
-        // The founder of a cluster with an embedded controller handles these reports in `Founding`.
+        // With an embedded controller, `Founding` handles these reports.
         if view.settings.mode == .separate,
             let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hearsCluster == true })
         {
@@ -55,7 +55,8 @@ struct Bootstrap {
         let level = min(
             ClusterLevel.newest, present.map { view.reports[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
         let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation
-        // The nodes of one machine must not create a cluster whose partitions have a single replica.
+        // If all present nodes are in too few zones, such as on one machine, do not create a cluster whose partitions
+        // would have too few replicas.
         guard isComplete || !isolatesZones || ZoneIsolation.count(present.map(\.zone)) >= policy.replicas else {
             return
         }

@@ -43,7 +43,7 @@ struct Drains {
     }
 
     /// - Parameter afterStop: whether the drained node stays a member until it stops. A later request can make a
-    ///   deferred removal immediate, but not the reverse.
+    ///   deferred removal immediate, but cannot defer an immediate removal.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
         if store.clusterMap != nil, monitor.view.isAwaited(name) { return try removeAwaited(name) }
         let node = try monitor.view.member(name)
@@ -61,7 +61,8 @@ struct Drains {
             ClusterEvent.Metrics(partitions: held))
     }
 
-    /// Handles a node's own request to leave. It stays a member while it runs, so that its clients keep being served.
+    /// Handles a node's own request to leave. The node stays a member while it runs, so that it keeps serving its
+    /// clients.
     func depart(_ name: String) -> Departure {
         do throws(ControllerError) {
             try remove(name, afterStop: true)
@@ -69,7 +70,7 @@ struct Drains {
             if node.isDrained { return Departure(.drained) }
             return Departure(.draining, "it still has \(Wording.partitions(monitor.view.holding(node.id)))")
         } catch {
-            // After other errors the request may have been saved, and the next heartbeat repeats it.
+            // After any error but `.conflict`, the request may have been saved, and the next heartbeat repeats it.
             return Departure(error.code == .conflict ? .rejected : .draining, error.message)
         }
     }

@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// The nodes that an operator is about to stop, and whose leadership moves to their peers.
+/// Tracks the nodes that an operator is about to stop, and whose leadership is transferred to their peers.
 struct Handovers {
     private struct Yield: Hashable {
         /// The node's boot counter when the transfer was requested. The request applies until a new process reports a
-        /// higher one.
+        /// higher counter.
         var boot: UInt64
         var until: Int
         /// Whether the node's clients should switch to other nodes. See `shutdownRejection`.
@@ -30,8 +30,8 @@ struct Handovers {
     }
 
     /// The reason for rejecting a node that is about to be stopped. Binaries of cluster level 5 close their clients'
-    /// connections even while a request is in progress. A rejected node responds with 503 first, so that its clients
-    /// switch to other nodes.
+    /// connections at shutdown, even during a request. A rejected node responds with 503, so its clients switch to
+    /// other nodes before the shutdown.
     func shutdownRejection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         guard heartbeat.level == nil, heartbeat.leading.isEmpty, nodes(view).contains(heartbeat.node),
             yielding[heartbeat.node]?.sendsClientsAway == true

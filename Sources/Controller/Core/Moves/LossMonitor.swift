@@ -16,7 +16,7 @@ struct LossMonitor {
 
     mutating func watchForLosses(_ view: ClusterView, now: Int) {
         guard let map = view.clusterMap else { return }
-        // Which nodes have replicas matters only while a node is down.
+        // The set of nodes with replicas is needed only while a node is down.
         let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
         let holders = isAllUp ? [] : Set(map.partitions.flatMap(\.everyone))
         var losses: [LossAlarm.Loss] = []
@@ -65,7 +65,8 @@ struct LossMonitor {
         guard next.acknowledge() else {
             throw ControllerError(.conflict, "There is no alarm to acknowledge.")
         }
-        // Saved before the response, so that a takeover does not pause re-replication again.
+        // Save the acknowledgement before responding, so that a controller failover does not pause re-replication
+        // again.
         try store.commit { state, _ in state.acknowledged = next.acknowledged }
         alarm = next
         let lasted = max(0, view.now - alarmedAt)

@@ -6,7 +6,7 @@ import Logging
 struct MoveScheduler {
     var space = SpaceEstimator()
     private var planner: MovePlanner
-    /// The last input for which there was nothing to do.
+    /// The last input for which the planner returned no steps.
     private var idlePlan: MovePlanner.Input?
     private let store: StateStore
 
@@ -58,7 +58,7 @@ struct MoveScheduler {
         }
     }
 
-    /// The input for the planner's decisions.
+    /// Builds the planner's input. Returns `nil` before the first map.
     func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
         guard let map = view.clusterMap else { return nil }
         let nodes = view.orderedMembers.map { record in
@@ -70,7 +70,8 @@ struct MoveScheduler {
             // A degraded node, such as one with a full disk, keeps its replicas but receives no new ones, like a
             // suspect node.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
-            // Moving two replicas of a partition to nodes that have just stopped would cost it its quorum.
+            // If two replicas of a partition moved to nodes that have just stopped, the partition would lose its
+            // quorum.
             if condition == .up, view.detector.expectsStop(of: record.id) { condition = .suspect }
             var node = MovePlanner.Node(
                 id: record.id, zone: record.zone, condition: condition,
@@ -94,7 +95,8 @@ struct MoveScheduler {
     private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
         for (node, report) in view.reports {
-            // A node that is about to discard its whole backend waits until no partition moves.
+            // A node that is about to discard its whole backend waits until no partition is moving, so start no new
+            // moves for it.
             let isDiscarding = report.conditions?.contains { $0.code == .backendCorrupt } == true
             for partition in report.corruption?.quarantined ?? [] where Int(partition.rawValue) < map.partitions.count {
                 guard !isDiscarding || map.partitions[Int(partition.rawValue)].isJoint else { continue }

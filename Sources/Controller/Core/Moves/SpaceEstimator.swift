@@ -17,13 +17,13 @@ struct SpaceEstimator {
 
     /// How long a node's report can lag, or a flush can take to free space, in milliseconds.
     private static let patience: Int = 3_000
-    /// Raised estimates expire, because the lack of space may have had another cause.
+    /// How long raised estimates last. They expire because the lack of space may have had another cause.
     private static let memoryMilliseconds: Int = 3_600_000
     private static let largestSize: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
-    /// The new replicas that their nodes' reports may not include yet, each with the bytes that were available before
-    /// it arrived.
+    /// The new replicas that their nodes' reports may not include yet. `available` is the node's free space before the
+    /// replica arrived, in bytes.
     private var arrivals: [(partition: Int, node: NodeID, available: UInt64, at: Int)] = []
     /// The raised size estimates, by partition. They are multiples of the average, so that an estimate shrinks when
     /// keys are deleted.
@@ -33,7 +33,7 @@ struct SpaceEstimator {
     /// See `MovePlanner.Input.outOfSpace`.
     var outOfSpace: [Int: Set<NodeID>] { moves.compactMapValues(\.outOfSpace) }
 
-    /// Call before each plan.
+    /// Updates the tracked moves and the estimates from the nodes' reports. Call it before each plan.
     mutating func observe(_ view: ClusterView) {
         let partitions: [Membership] = view.clusterMap?.partitions ?? []
         arrivals.removeAll { view.now - $0.at >= Self.patience }
@@ -56,7 +56,7 @@ struct SpaceEstimator {
             }
             let since: Int = move.exhaustedAt ?? view.now
             moves[index]?.exhaustedAt = exhausted.isEmpty ? nil : since
-            // The planner would finish the move without a member whose disk is full.
+            // Do not wait if the member's disk is full, because the planner would finish the move without that member.
             guard let node = exhausted.min(), view.now - since >= Self.patience || view.reports[node]?.isFull == true
             else { continue }
             moves[index]?.outOfSpace = Set(exhausted)
@@ -73,7 +73,8 @@ struct SpaceEstimator {
         }
     }
 
-    /// O(nodes) while every node could hold all data, and otherwise O(partitions).
+    /// The available space of the nodes and the estimated sizes of the partitions. O(nodes) while every node could hold
+    /// all data, and otherwise O(partitions).
     func budget(_ view: ClusterView) -> SpaceBudget {
         let total: Double = view.reports.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (factors.values.max() ?? 1)
         var available: [NodeID: UInt64] = [:]
@@ -93,7 +94,7 @@ struct SpaceEstimator {
         return SpaceBudget(available: available, sizes: sizes)
     }
 
-    /// For each partition, the average bytes of a replica on its nodes.
+    /// For each partition, the average size of a replica on the partition's nodes, in bytes.
     private func averages(_ view: ClusterView) -> [Double] {
         let sets: [[NodeID]] = (view.clusterMap?.partitions ?? []).map { $0.previous ?? $0.members }
         var counts: [NodeID: Double] = [:]
@@ -107,7 +108,8 @@ struct SpaceEstimator {
         }
     }
 
-    /// Keeps the six most significant bits, because every change of the planner's input makes the planner run again.
+    /// Rounds down to the six most significant bits, because every change of the planner's input makes the planner run
+    /// again.
     private static func rounded(_ bytes: UInt64) -> UInt64 {
         let shift: Int = max(0, bytes.bitWidth - bytes.leadingZeroBitCount - 6)
         return (bytes >> shift) << shift

@@ -17,7 +17,7 @@ struct Work: Hashable, Sendable, Codable {
     /// The node that loses its replicas; 0 for rebalancing.
     let node: NodeID
     let name: String
-    /// The start time in milliseconds since 1970, so that the next process can use it.
+    /// The start time in milliseconds since 1970. Unlike `startedAt`, it stays valid after a restart of the controller.
     let begunAt: Int
     /// The start time by this process's monotonic clock.
     var startedAt: Int
@@ -28,7 +28,8 @@ struct Work: Hashable, Sendable, Codable {
     var bytes: UInt64 = 0
     /// When the next progress report is due.
     var tellAt: Int
-    /// The interval between reports. It doubles each time, so that long tasks don't fill the event log.
+    /// The interval between progress reports, in milliseconds. It doubles each time, so that long tasks don't fill the
+    /// event log.
     var tellAfter = Work.firstReportDelay
 
     static let firstReportDelay = 10_000
@@ -43,7 +44,7 @@ struct Work: Hashable, Sendable, Codable {
         tellAt = now + Work.firstReportDelay
     }
 
-    /// Converts the times of an earlier process to this one's clock.
+    /// Converts the times that an earlier process stored to this process's monotonic clock.
     mutating func resume(now: Int, wall: Int) {
         startedAt = now - max(0, wall - begunAt)
         tellAt = now + tellAfter
@@ -75,7 +76,8 @@ struct MoveSpeed {
 
     mutating func heard(_ leading: Heartbeat.Leading, now: Int) {
         let old = entries[leading.partition]
-        // If the heartbeat has no progress, keep the last report, because it is counted when the move finishes.
+        // If the heartbeat reports no progress, keep the last report, because its totals are counted when the move
+        // finishes.
         guard let progress = leading.progress else { return }
         if let old, (old.epoch, old.ballot) > (leading.epoch, leading.ballot) { return }
         var entry = Entry(

@@ -23,7 +23,7 @@ final class WorkTracker {
         store.state.work.firstIndex { $0.kind == kind && $0.node == node }
     }
 
-    /// Records published steps; `before` are the previous memberships.
+    /// Updates the tasks after steps have been published. `before` holds the memberships before those steps.
     func recordSteps(_ steps: [MovePlanner.Step], before: [Membership], waiting: Int, now: Int) {
         let leaders = steps.contains { $0.kind == .finish } ? monitor.view.leaders() : []
         for step in steps {
@@ -84,7 +84,7 @@ final class WorkTracker {
         let heard = speed.end(PartitionID(UInt16(partition)), epoch: membership.epoch)
         // A move that completes between two heartbeats is counted with the size of the leader's average partition.
         guard let progress = heard ?? (isCopy ? leader.flatMap(meanPartition) : nil) else { return }
-        // Rebalancing would include any move, so it counts only those that belong to no other task.
+        // A rebalancing task matches every move, so it counts only the moves that belong to no other task.
         let owners = store.state.work.indices.filter { store.state.work[$0].includes(membership) }
         let own = owners.filter { store.state.work[$0].kind != .rebalance }
         for index in own.isEmpty ? owners : own {
@@ -163,7 +163,7 @@ final class WorkTracker {
 
     func endRebalance(_ map: ClusterMap, now: Int, isPlannerIdle: () -> Bool) {
         guard let index = work(.rebalance), !map.partitions.contains(where: \.isJoint) else { return }
-        // The planner is also idle between two rounds, but in that case some leader has not yet adopted the changes of
+        // The planner is also idle between two rounds of moves, but then some leader has not yet adopted the changes of
         // the last round.
         let leaders = monitor.view.leaders()
         guard map.partitions.indices.allSatisfy({ leaders[$0]?.epoch == map.partitions[$0].epoch }),
@@ -177,7 +177,7 @@ final class WorkTracker {
             end(rebalance, partitions: rebalance.partitions, now: now))
     }
 
-    /// Drops the records that no move needs any longer.
+    /// Drops the former members and the speed measurements that no move needs any longer.
     func prune(_ map: ClusterMap, now: Int) {
         forgetFormer(map)
         let settings = monitor.view.settings

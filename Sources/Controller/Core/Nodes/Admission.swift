@@ -10,11 +10,11 @@ struct Admission {
         case accepted(NodeID)
         case new(String)
         case refused(String)
-        /// The controller has just started, and other nodes may have data that this node lacks. It must not vote until
-        /// that is known.
+        /// The controller has just started, and other nodes may have data that this node lacks. The node must not vote
+        /// until the controller knows whether they do.
         case unclear
         /// The process may be a copy of a node that is still running. If its data is outdated, it must not vote until
-        /// that is decided.
+        /// the controller has decided whether it is a copy.
         case postponed(isOutdated: Bool, suspendsLinks: Bool)
         case copy
     }
@@ -28,17 +28,17 @@ struct Admission {
     /// The identities that were offered but not yet accepted, by name.
     private var offers: [String: Offer] = [:]
     private var duplicates = DuplicateDetector()
-    /// Nodes that were rejected because their data directory is older than their last known state, and partitions
-    /// depend on that data.
+    /// The nodes that were rejected because their data directory is older than their last known state, while partitions
+    /// depend on their data.
     private var outdated: Set<String> = []
-    /// Nodes that were rejected because a newer data directory has since used their name.
+    /// The nodes that were rejected because a node with a newer data directory has since used their name.
     private(set) var superseded: Set<String> = []
-    /// Processes whose data directory is not the member's latest, by name, with the time at which that was first
+    /// The processes whose data directory is not the member's latest, by name. `since` is when the mismatch was first
     /// noticed.
     private var doubts: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
     private(set) var rejections = Rejections()
 
-    /// The ID that this process has already been offered.
+    /// The ID that has already been offered to the heartbeat's sender, if any.
     func offeredID(to heartbeat: Heartbeat) -> NodeID? {
         guard let offer = offers[heartbeat.name], offer.incarnation == heartbeat.incarnation,
             offer.boot == heartbeat.boot
@@ -52,7 +52,7 @@ struct Admission {
 
     mutating func withdrawOffer(to name: String) { offers[name] = nil }
 
-    /// Records that the process is the member with its name.
+    /// Records that the heartbeat's sender is the member of that name.
     /// - Returns: whether the end of a rejection should be logged.
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { duplicates.forget(heartbeat.name) }
@@ -102,7 +102,8 @@ struct Admission {
         if let level = view.clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
             return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
         }
-        // Rejecting members would make their partitions unavailable as soon as the setting is turned on.
+        // Only new nodes need a zone. Rejecting members would make their partitions unavailable as soon as the setting
+        // is turned on.
         if view.settings.isolatesZones, heartbeat.zone.isEmpty, view.state.node(named: name)?.isRemoved != false {
             return "\(name) has no zone, which cluster.isolate_zones requires. Set its zone to the name of its machine."
         }
@@ -186,7 +187,8 @@ struct Admission {
             heartbeat, of: known, isOutdated: identityMismatch(known, heartbeat, view) != nil, view)
     }
 
-    /// - Throws: `.notReady` if the process needs no verdict while it waits, or if its release cannot handle one.
+    /// Defers the decision about a process that may be a copy.
+    /// - Throws: `.notReady` if the process needs no verdict while it waits, or if its release cannot handle a verdict.
     private mutating func postpone(_ heartbeat: Heartbeat, _ known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         throws(ControllerError) -> Judgement
     {
@@ -197,14 +199,14 @@ struct Admission {
                 .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
         }
         if isOutdated { _ = doubt(heartbeat, now: view.now) }
-        // A controller that has received no heartbeat from the name's owner may have been elected over the links of
-        // this very process.
+        // Suspend the links only if the name's owner has sent a heartbeat. Otherwise this controller may have been
+        // elected over the links of this very process.
         let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
         return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }
 
     /// Records a process whose data directory is not the member's latest.
-    /// - Returns: when that was first noticed.
+    /// - Returns: when the mismatch was first noticed.
     private mutating func doubt(_ heartbeat: Heartbeat, now: Int) -> Int {
         if let known = doubts[heartbeat.name], known.incarnation == heartbeat.incarnation, known.boot == heartbeat.boot
         {

@@ -2,8 +2,8 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Requests for compaction, and the events and notes about nodes that rewrite their backends. The nodes do the work and
-/// keep serving, so nothing here affects placement or has to survive a restart of the controller.
+/// Tracks compaction requests, and produces the events and health notes about nodes that rewrite their backends. The
+/// nodes do the work and keep serving, so nothing here affects placement or has to survive a restart of the controller.
 struct BackendChanges {
     private struct Request {
         var id: UInt64
@@ -18,8 +18,8 @@ struct BackendChanges {
     private var requests: [NodeID: Request] = [:]
     private var announced: [NodeID: BackendChange] = [:]
 
-    /// Repeating the call before the node has begun is harmless.
-    /// - Returns: `false` for such a repetition.
+    /// Queues a compaction request for the node. Repeating the call before the node has begun is harmless.
+    /// - Returns: `false` for such a repeated call.
     mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) -> Bool {
         let node = try view.member(name)
         guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
@@ -39,7 +39,7 @@ struct BackendChanges {
         return true
     }
 
-    /// The request to send in the reply to this heartbeat.
+    /// The ID of the compaction request to send in the reply to this heartbeat, if any.
     func compaction(for heartbeat: Heartbeat, now: Int) -> UInt64? {
         guard let request = requests[heartbeat.node], request.boot == heartbeat.boot, now < request.until,
             request.id != heartbeat.backendChange?.id

@@ -1,7 +1,8 @@
-/// The names of processes that have recently made a claim that is not trusted.
+/// The names of the processes that have recently made an unverified claim, such as having dropped this node in a
+/// recovery.
 struct Claimants {
     private static let maximumCount = 8
-    /// In milliseconds. It spans a few missed heartbeats.
+    /// How long a name is kept, in milliseconds. It spans a few missed heartbeats.
     private static let lifetime = 5_000
 
     private var heardAt: [String: Int] = [:]

@@ -10,7 +10,7 @@ struct ClockMonitor {
     private var clocks = ClockOffsets()
     private var isSkewAlarmRaised = false
 
-    /// Records how far a node's clock is ahead of this process's. O(1).
+    /// Records how far a node's clock is ahead of the controller's. O(1).
     mutating func noteClock(_ heartbeat: Heartbeat, clock: ControllerClock) {
         guard let wall = heartbeat.wallMilliseconds else { return }
         clocks.note(
@@ -20,7 +20,7 @@ struct ClockMonitor {
 
     mutating func forget(_ node: NodeID) { clocks.forget(node) }
 
-    /// One sentence for each live node whose clock differs significantly from most other clocks. This process's clock
+    /// One sentence for each live node whose clock differs significantly from most other clocks. The controller's clock
     /// is compared too.
     func clockReasons(_ view: ClusterView) -> [String] {
         clockDeviations(Self.toleratedMilliseconds, view).map { sentence($0, view) }

@@ -6,8 +6,8 @@ struct ClusterTraffic {
     private var history: [NodeID: TrafficHistory] = [:]
 
     mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
-        // A node's first totals are often in a heartbeat that failed or only obtained its ID. Without this baseline,
-        // the requests up to its second report would be missing.
+        // A node's first totals are often in a heartbeat that failed, or that only obtained the node's ID. Without this
+        // zero baseline, the requests up to the node's second report would be missing.
         if hasJustStarted {
             history[heartbeat.node, default: TrafficHistory()].add(Traffic(), boot: heartbeat.boot, now: now)
         }

@@ -3,7 +3,7 @@ import KVPlacement
 import KVProtocols
 
 extension Dispensability {
-    /// `nil` before the first map. O(partitions).
+    /// Builds the rules from a view. Returns `nil` before the first map. O(partitions).
     init?(_ view: ClusterView, rejections: Rejections = Rejections()) {
         guard let map = view.clusterMap else { return nil }
         var nodes: [NodeID: Node] = [:]
@@ -55,8 +55,8 @@ extension Dispensability {
         }
     }
 
-    /// Lowering the replication factor is the wrong advice if there are enough nodes, but some are down or have a full
-    /// disk.
+    /// The advice for a drain that would leave too few nodes. It does not suggest a lower replication factor if there
+    /// are enough nodes, but some are down or have a full disk.
     private static func remedy(toDrain node: NodeRecord, remaining: Int, _ view: ClusterView) -> String {
         let unhealthy: [String] = view.state.members.filter {
             $0.id != node.id && !$0.isDraining && (!view.detector.isLive($0.id) || view.isDegraded($0.id))
@@ -73,8 +73,8 @@ extension Dispensability {
         if let message = objection(to: purpose, node, view) { throw ControllerError(.conflict, message) }
     }
 
-    /// Why the node must keep its data; `nil` when it may wipe it. In addition to the placement rule, the controller
-    /// must be able to trust its own state and to rebuild the replicas.
+    /// Why the node must keep its data; `nil` if the data may be wiped. In addition to the placement rule, the
+    /// controller must be able to trust its own state and to rebuild the replicas.
     static func objection(toWiping name: String, _ view: ClusterView, health: HealthDocument, rejections: Rejections)
         -> String?
     {

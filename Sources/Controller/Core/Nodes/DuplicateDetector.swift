@@ -1,8 +1,8 @@
 import KVPlacement
 import KVProtocols
 
-/// Classifies processes that claim a node name whose owner has sent a heartbeat recently (docs/maintainers/protocol.md,
-/// "Copies").
+/// Classifies processes that claim a node name whose owner, the process currently accepted under that name, has sent a
+/// heartbeat recently (docs/maintainers/protocol.md, "Copies").
 struct DuplicateDetector {
     enum Finding: Equatable {
         /// The owner may have exited just before this process started.
@@ -16,12 +16,14 @@ struct DuplicateDetector {
     private struct Rival {
         let process: (incarnation: UInt64, boot: UInt64, address: String)
         let since: Int
-        /// When the process sent its first heartbeat, and when the owner sent a later one, each by the sender's clock.
+        /// `sentAt` is when the process sent its first heartbeat, and `ownerSentAt` is when the owner sent a later
+        /// heartbeat. Each is measured by the sender's clock.
         var sentAt: UInt64?
         var ownerSentAt: UInt64?
     }
 
-    /// Several copies of one node must not keep evicting each other.
+    /// The number of rivals tracked per name. Several copies of one node must not keep evicting each other from the
+    /// list.
     private static let maximumPerName: Int = 8
 
     private var rivals: [String: [Rival]] = [:]
@@ -36,7 +38,7 @@ struct DuplicateDetector {
         guard heartbeat.incarnation == known.incarnation else { return owner != nil }
         let (isMoved, isUnconfirmed) = (heartbeat.address != known.address, heartbeat.isUnconfirmed == true)
         if heartbeat.boot > known.boot { return owner?.isStopping != true && (isMoved || isOutdated || isUnconfirmed) }
-        // A process never becomes unconfirmed again.
+        // A confirmed process never becomes unconfirmed again, so an unconfirmed sender is not the confirmed owner.
         return heartbeat.boot < known.boot || isMoved || isUnconfirmed && owner?.isUnconfirmed != true
     }
 
@@ -50,8 +52,8 @@ struct DuplicateDetector {
         var rival: Rival = earlier.first { $0.process == process } ?? Rival(process: process, since: view.now)
         var isProven: Bool = false
         defer {
-            // A proven copy reports that in its heartbeats. The owner's next start has the same boot counter and
-            // perhaps the same address, and must not inherit the evidence.
+            // Forget a proven copy, because it identifies itself as a copy in later heartbeats. The owner's next start
+            // has the same boot counter and perhaps the same address, and must not inherit the evidence.
             let others: ArraySlice<Rival> = earlier.filter { $0.process != process }.suffix(Self.maximumPerName)
             rivals[known.name] = Array(others) + (isProven ? [] : [rival])
         }
@@ -75,6 +77,6 @@ struct DuplicateDetector {
         return cannotSucceed ? .duplicate : .undecided
     }
 
-    /// Call when the name has a new owner.
+    /// Forgets the name's rivals. Call it when the name has a new owner.
     mutating func forget(_ name: String) { rivals[name] = nil }
 }

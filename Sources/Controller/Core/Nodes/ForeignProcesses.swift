@@ -3,8 +3,8 @@ import KVPlacement
 import KVProtocols
 import Logging
 
-/// Reports running processes that do not belong to this cluster: copies of members, and nodes of other clusters or of
-/// another continuation of this one.
+/// Reports running processes that do not belong to this cluster: copies of members, nodes of other clusters, and nodes
+/// that have diverged from this cluster in a recovery.
 ///
 /// They are tracked separately from `Rejections`, because a rejection under a member's name counts against the member.
 struct ForeignProcesses {
@@ -16,7 +16,7 @@ struct ForeignProcesses {
 
     mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
 
-    /// The nodes of another continuation from which the controller or any member has received a heartbeat.
+    /// The diverged nodes from which the controller or any member has received a heartbeat.
     func divergedNames(_ view: ClusterView) -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
         let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }

@@ -93,7 +93,8 @@ final class Gatekeeper {
         return reply
     }
 
-    /// A new ID would make the sender discard writes that may exist nowhere else, so an operator must choose.
+    /// Rejects a node that has diverged from this cluster. A new ID would make the sender discard writes that may exist
+    /// nowhere else, so an operator must choose which side to keep.
     /// - Throws: if the sender has completed a recovery of its own, because no verdict may stop its cluster.
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
@@ -168,7 +169,7 @@ final class Gatekeeper {
     }
 
     /// The reply to a node whose data directory was restored from a copy, until the node has taken its new incarnation
-    /// from the map. The machine from which the copy was made does not know of the recovery, and is rejected.
+    /// from the map. The node on the original directory does not know of the recovery, and is rejected.
     private func renewal(of heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let known = store.state.node(named: heartbeat.name), let renewal = known.renewal,
             heartbeat.node == known.id,

@@ -6,7 +6,7 @@ import KVProtocols
 struct Invitation: Hashable, Sendable, Codable {
     var name: String
     var id: UInt64
-    /// Milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970.
     var expires: Int
     /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
     var isConfigured: Bool?
@@ -29,13 +29,14 @@ package enum InvitationKind: Sendable {
 /// Decides which names may join in addition to those in the configuration file.
 struct Invitations {
     private static let maximumCount = 256
-    /// Withdrawn and expired invitations are remembered, because their certificates stay valid. A forgotten one is
-    /// `Standing.unknown`, which the operator of a recovery may have to exclude.
+    /// The maximum number of withdrawn and expired invitations to keep. They are kept because their certificates stay
+    /// valid. The certificate of a forgotten invitation is `Standing.unknown`, so an operator may have to exclude its
+    /// node from a recovery.
     private static let maximumEnded = 1_000
 
     let store: StateStore
     let view: ClusterView
-    /// Milliseconds since 1970.
+    /// The current time, in milliseconds since 1970.
     let wall: Int
 
     private var all: [Invitation] { view.state.invitations ?? [] }
@@ -142,7 +143,7 @@ struct Invitations {
             if known.incarnation == heartbeat.incarnation { return nil }
             if known.invitation == ticket.invitation, !known.isRemoved { return nil }
         }
-        // `Admission` decides whether the cluster still needs the node that is replaced.
+        // `Admission` decides whether the cluster still needs the member that would be replaced.
         let conflict: String? = replaces(heartbeat.name, ticket) ? nil : unavailable(heartbeat.name, .new)
         return (conflict ?? invalid(ticket, for: heartbeat.name)).map { "\($0). Then join again with that invitation." }
     }
@@ -171,7 +172,8 @@ struct Invitations {
         }
     }
 
-    /// The record of a removed node is needed only to keep a configured name out.
+    /// Whether the record may be deleted. The record of a removed node is needed only to keep a configured name from
+    /// rejoining.
     private func isDisposable(_ node: NodeRecord) -> Bool { node.isRemoved && !view.settings.nodes.contains(node.name) }
 
     private func wrongCluster(_ ticket: JoinTicket) -> String? {

@@ -3,7 +3,7 @@ import KVProtocols
 
 /// Logs rate-limited events about degraded nodes and quarantined replicas.
 struct NodeAlerts {
-    /// For each member that was announced as degraded, the time of its last report of being degraded.
+    /// For each member with a degradation alarm, when it last reported being degraded.
     private var degraded: [NodeID: Int] = [:]
     private var quarantineTallies: [NodeID: QuarantineTally] = [:]
 
@@ -19,8 +19,8 @@ struct NodeAlerts {
             ClusterEvent.Metrics(partitions: Int(clamping: count)))
     }
 
-    /// Raises an alarm for a degraded node. It raises another only after the node has been healthy for a while, because
-    /// a nearly full disk alternates between full and not full.
+    /// Raises an alarm for a degraded node. The alarm is raised again only after the node has been healthy for a while,
+    /// because a nearly full disk alternates between full and not full.
     mutating func noteDegradation(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let (node, name) = (heartbeat.node, heartbeat.name)
         if view.isDegraded(node) {
@@ -36,7 +36,7 @@ struct NodeAlerts {
             !heartbeat.health.ok || view.now - last >= view.settings.failAfterMilliseconds
         {
             degraded[node] = nil
-            // A failure has an event of its own.
+            // If the node has failed instead, a separate event reports that.
             if heartbeat.health.ok { events.log(.alarmCleared, .info, "\(name) is no longer degraded", node: name) }
         }
     }

@@ -75,9 +75,9 @@ final class NodeMonitor {
         if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
     }
 
-    /// Records a heartbeat that a node's watchdog sent for a blocked event loop. Its other fields are stale, and it is
-    /// no evidence of liveness: the node still fails after `fail_after_ms`.
-    /// - Returns: whether it was such a heartbeat.
+    /// Records a heartbeat that a node's watchdog sent to report a blocked event loop. The heartbeat's other fields are
+    /// stale, and it is no evidence of liveness: the node still counts as failed after `fail_after_ms`.
+    /// - Returns: whether the heartbeat was such a report.
     func noteBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
         guard let condition = heartbeat.conditions?.first(where: { $0.code == .eventLoopBlocked }) else { return false }
         guard let node = store.state.members.first(where: { $0.id == heartbeat.node }),
@@ -130,7 +130,7 @@ final class NodeMonitor {
         blockages[node] = nil
     }
 
-    /// Reports a change that the failure detector noticed.
+    /// Logs a change that the failure detector noticed.
     private func note(_ change: FailureDetector.Change) {
         switch change {
         case .failed(let node, let silentFor, let isFailing):

@@ -7,7 +7,7 @@ struct NodeRegistry {
     let store: StateStore
     let monitor: NodeMonitor
 
-    /// The reservation is durable, so that no ID is ever assigned twice.
+    /// Reserves the next node ID. The reservation is durable, so that no ID is ever assigned twice.
     func reserveID() throws(ControllerError) -> NodeID {
         let id = NodeID(store.state.nextNode)
         guard id.rawValue < .max else {
@@ -17,12 +17,14 @@ struct NodeRegistry {
         return id
     }
 
-    /// Makes a node that has accepted its new identity a member. Its previous data is lost from now on.
+    /// Registers a node as a member once it has accepted its new identity. From now on, the node's previous data counts
+    /// as lost.
     func adopt(_ heartbeat: Heartbeat, id: NodeID, now: Int) throws(ControllerError) {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            // A removed node that has no records returns with the same data directory.
+            // Do not retire the current incarnation: a removed node that has no records returns with the same data
+            // directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))

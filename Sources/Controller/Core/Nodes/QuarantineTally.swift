@@ -1,5 +1,5 @@
-/// Turns a node's quarantine counter into events. A rebuild can finish between two heartbeats, so the set of
-/// quarantined replicas alone would miss it.
+/// Turns a node's quarantine counter into events. The set of quarantined replicas is not enough, because a replica can
+/// be quarantined and rebuilt between two heartbeats.
 struct QuarantineTally {
     /// The minimum time between events, so that a failing disk does not flood the event log.
     private static let intervalMilliseconds = 5_000

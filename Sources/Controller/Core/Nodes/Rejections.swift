@@ -2,8 +2,8 @@ import KVProtocols
 
 /// The rejected processes, by node name.
 ///
-/// When two processes use one name, accepted and rejected heartbeats alternate. That is reported as one incident,
-/// which ends when the rejected process has gone quiet.
+/// When two processes use one name, accepted and rejected heartbeats alternate. The whole series is reported as one
+/// incident, which ends when the rejected process stops sending heartbeats.
 struct Rejections {
     private static let maximumEventsPerIncident = 8
 
@@ -28,6 +28,7 @@ struct Rejections {
 
     func wasRejected(_ name: String, after time: Int) -> Bool { incidents[name].map { $0.rejectedAt > time } ?? false }
 
+    /// Records a rejected heartbeat.
     /// - Returns: whether the reason is new in this incident.
     mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
         let old = incidents[heartbeat.name]
@@ -40,7 +41,8 @@ struct Rejections {
         return isNew
     }
 
-    /// - Returns: whether this ends an incident.
+    /// Records an accepted heartbeat.
+    /// - Returns: whether the heartbeat ends an incident.
     mutating func accept(_ heartbeat: Heartbeat, now: Int, quietPeriod: Int) -> Bool {
         guard let incident = incidents[heartbeat.name] else { return false }
         let isSameProcess = incident.process == (heartbeat.incarnation, heartbeat.boot, heartbeat.address)

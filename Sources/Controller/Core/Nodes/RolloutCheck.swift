@@ -3,8 +3,9 @@ import KVProtocols
 
 /// Decides whether a node that has started may report ready to an orchestrator, which then stops the next node.
 ///
-/// It does not require a healthy cluster. After a full stop with one node missing, some node must become ready, or
-/// clients reach none. A missing node is itself not ready, so it matters here only if the next node depends on it.
+/// The check does not require a healthy cluster. After a full stop with one node missing, some node must become ready,
+/// or clients could reach no node at all. A missing node is itself not ready, so it matters here only if the next node
+/// depends on it.
 struct RolloutCheck {
     private typealias Candidate = (id: NodeID, name: String)
 
@@ -16,8 +17,8 @@ struct RolloutCheck {
     /// How many replicas each partition should have.
     private let replicas: Int
 
-    /// `nil` unless the node has requested the status, or must stop accepting clients because it is about to be
-    /// rejected.
+    /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or must stop
+    /// accepting clients because it is about to be rejected.
     static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
             return Rollout.Status(obstacle: "this node is being removed")
@@ -37,8 +38,8 @@ struct RolloutCheck {
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
         self.working = working
-        // If every node waited for all other nodes, none would be ready while one is missing. The first node to pass
-        // therefore does not wait for them.
+        // If every node waited for all other nodes, none would be ready while one node is missing. The first node to
+        // become ready therefore does not wait for the other nodes.
         let isAnyNext: Bool =
             name == Rollout.anyNode && working.contains { $0 != node && view.reports[$0]?.rollout == nil }
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
@@ -47,8 +48,8 @@ struct RolloutCheck {
         }
     }
 
-    /// `nil` if this node has its replicas back, and the next node's partitions stay available without the next node.
-    /// O(partitions).
+    /// Why this node is not ready; `nil` if it has its replicas back, and the next node's partitions stay available
+    /// without the next node. O(partitions).
     private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }
         if let peer = working.sorted().first(where: { isUnlinked($0) }) {
@@ -56,7 +57,8 @@ struct RolloutCheck {
         }
         let members: Set<NodeID> = Set(view.state.members.map(\.id))
         if let system = map.system {
-            // The names of this partition's former replicas are not recorded, but it is rebuilt within seconds.
+            // The names of the system partition's former replicas are not recorded, but the partition is rebuilt within
+            // seconds.
             guard system.everyone.allSatisfy(members.contains) else {
                 return "the controller's state is being re-replicated"
             }
@@ -110,7 +112,8 @@ struct RolloutCheck {
         partition.everyone.compactMap { id in candidates[id].map { (id, $0) } }
     }
 
-    /// The next node's own state does not matter, nor does that of a data directory that it has lost.
+    /// A replica of the partition that is not working, if any. It ignores the next node, including an earlier ID whose
+    /// data directory that node has lost.
     private func missingReplica(of partition: Membership, besides next: Candidate) -> NodeID? {
         partition.everyone.first { !working.contains($0) && view.name(of: $0) != next.name }
     }

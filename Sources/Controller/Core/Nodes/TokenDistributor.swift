@@ -5,9 +5,9 @@ import Logging
 /// Merges the token ledgers of all processes, distributes the result, and tracks which processes have applied it.
 struct TokenDistributor {
     private let store: StateStore
-    /// The ledger collected from the processes. It is available while the state is lost or read-only, so that
-    /// `kv recover` accepts the current tokens, and it is saved again afterwards. Merging is monotonic, so the ledger
-    /// may be sent before it is saved.
+    /// The ledger collected from the processes. It is available while the controller's state is lost or read-only, so
+    /// that `kv recover` accepts the current tokens, and it is saved again afterwards. Merging is monotonic, so the
+    /// ledger may be sent before it is saved.
     private var collected: TokenLedger?
     /// The report of the separate controller's own process.
     private var own: TokenReport?
@@ -19,7 +19,8 @@ struct TokenDistributor {
     private var ledger: TokenLedger? { collected?.merging(store.state.tokens) ?? store.state.tokens }
     private var hasLevel: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
 
-    /// A rejected or removed node still serves local reads of its data, so it needs the revocations.
+    /// The revocations to send to a rejected or removed node, which needs them because it still serves local reads of
+    /// its data.
     func revocations(for heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
         guard let report = heartbeat.tokens, !view.isForeign(heartbeat), let ledger, !ledger.revoked.isEmpty,
             ledger.digest != report.digest
@@ -28,12 +29,13 @@ struct TokenDistributor {
     }
 
     mutating func exchange(own report: TokenReport) -> TokenLedger? {
-        // A retired controller may be stopped at any time, so it is not waited for.
+        // Do not track a retired controller's report, because that process may be stopped at any time.
         if store.clusterMap?.system == nil { own = report }
         return exchange(report)
     }
 
-    /// - Returns: the ledger to send to the process, if its own differs.
+    /// Merges a process's report into the ledger.
+    /// - Returns: the merged ledger to send to the process, or `nil` if the process already has it.
     mutating func exchange(_ report: TokenReport) -> TokenLedger? {
         guard hasLevel || report.digest != nil || ledger != nil else { return nil }
         let current = ledger ?? TokenLedger()
@@ -74,7 +76,7 @@ struct TokenDistributor {
         try save(next)
     }
 
-    /// Merges a backup, so that the revocations of both sides apply. Durable on return.
+    /// Merges a backup into the ledger. The revocations of both apply. Durable on return.
     mutating func restore(_ backup: TokenLedger, _ view: ClusterView) throws(ControllerError) {
         let next = try currentLedger(view).merging(backup)
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {
@@ -105,7 +107,7 @@ struct TokenDistributor {
         "The token list has reached its limit of \(TokenLedger.maximumSize >> 10) KiB. Revoke unused tokens"
 
     private func lagging(_ view: ClusterView) -> [String] {
-        // Without any report, security has been disabled since the ledger was saved.
+        // If no process has sent a report, security has been disabled since the ledger was saved.
         guard collected != nil, let digest = ledger?.digest else { return [] }
         func lags(_ report: TokenReport?) -> Bool { report?.digest != digest || report?.saved != true }
         return view.state.members.filter { lags(view.reports[$0.id]?.tokens) }.map(\.name).sorted()

@@ -26,7 +26,7 @@ struct TrafficHistory {
     /// The step in milliseconds and the number of samples of each scale: 15 minutes, 12 hours and 7 days.
     static let scales = [(step: 5_000, count: 180), (step: 60_000, count: 720), (step: 900_000, count: 672)]
 
-    /// A longer interval between two reports leaves a gap in the history. In milliseconds.
+    /// The longest interval between two reports that leaves no gap in the history, in milliseconds.
     private static let longestSilence = 60_000
 
     private var rings = TrafficHistory.scales.map { SampleRing(count: $0.count) }
@@ -62,7 +62,8 @@ struct TrafficHistory {
         return (newest - Self.scales[scale].count + 1...newest).map { rings[scale].sample(at: $0) }
     }
 
-    /// `nil` if the totals have decreased, which means that they come from another process.
+    /// The sample for the interval between two reports. `nil` if the totals have decreased, which means that they come
+    /// from another process.
     private static func sample(from old: Traffic, to new: Traffic, milliseconds: Int) -> [Float]? {
         let seconds = Float(milliseconds) / 1_000
         guard old.reads.count == new.reads.count, old.writes.count == new.writes.count else { return nil }

@@ -15,7 +15,7 @@ struct Inquiry {
 
     let request: RecoveryRequest
     let cluster: UInt64
-    /// 0 in the first round, which changes nothing.
+    /// The fence that the nodes must persist before they respond. It is 0 in the first round, which changes nothing.
     let fence: UInt64
     let begunAt: Int
     private(set) var responses: [String: Response] = [:]
@@ -39,7 +39,8 @@ struct Inquiry {
         return Self.question(to: heartbeat, cluster: cluster, fence: fence)
     }
 
-    /// Nodes that understand the request ignore the rest of the reply.
+    /// A heartbeat reply that requests the node's state. Nodes that understand the request ignore the rest of the
+    /// reply.
     static func question(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.nextHeartbeatMilliseconds)
@@ -51,13 +52,13 @@ struct Inquiry {
     func isOver(senderNames: [String], _ view: ClusterView) -> Bool {
         let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
         if view.now - begunAt >= timeout { return true }
-        // Nodes that joined appear only in maps.
+        // Nodes that joined by invitation are listed only in maps, not in the configuration.
         let newest = (responses.values.map(\.holdings.map) + [view.clusterMap]).compactMap { $0 }.max {
             $0.epoch < $1.epoch
         }
         let expected = view.settings.nodes + senderNames + (newest?.nodes.map(\.name) ?? [])
         if !view.settings.nodes.isEmpty, expected.allSatisfy({ responses[$0] != nil }) { return true }
-        // Right after a start the first heartbeats of live nodes may still be missing.
+        // Right after the controller starts, the first heartbeats of live nodes may still be missing.
         return view.now - view.startedAt >= timeout && senderNames.allSatisfy { responses[$0] != nil }
     }
 }

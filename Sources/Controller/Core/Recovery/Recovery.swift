@@ -11,18 +11,18 @@ struct Recovery {
         case ready(RecoveryDraft)
     }
 
-    /// The first evidence that the controller's stored state is not the newest. It remains until a recovery.
+    /// The first evidence that the controller's stored state is not the newest. Only a recovery clears it.
     private var conflict: RecoveryNeed?
-    /// The newest heartbeat of every node, members or not, by name.
+    /// The newest heartbeat of every node, including non-members, by name.
     private var heard: [String: Vetting.Sender] = [:]
     /// The nodes that belong to another cluster, and the time at which this set became non-empty.
     private var strangers: Set<String> = []
     private var strangersSince: Int?
     /// The current round of a recovery in progress.
     private var inquiry: Inquiry?
-    /// The need for recovery for which an alarm was raised.
+    /// The need for which an alarm has been raised.
     private var announced: RecoveryNeed?
-    /// Checksums of the newest maps of this process, oldest first.
+    /// The checksums of the newest maps that this process has published, oldest first.
     private var published: [(epoch: UInt64, checksum: UInt32)] = []
     private static let maximumPublished = 32
 
@@ -38,9 +38,9 @@ struct Recovery {
         return .unknownCluster(nodes: strangers.sorted())
     }
 
-    /// Compares a node's heartbeat with the stored state. A sender whose standing does not permit `.testify` is only
-    /// recorded for a recovery, because a lost or outdated state does not list the nodes that joined. If the sender is
-    /// a member, the other nodes' reports will show that.
+    /// Compares a node's heartbeat with the stored state. If the sender's standing does not permit `.testify`, the
+    /// heartbeat is only recorded for a later recovery, because a lost or outdated state does not list the nodes that
+    /// joined. If the sender is a member, the other nodes' reports will confirm its membership.
     mutating func compare(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
@@ -57,8 +57,8 @@ struct Recovery {
         announceNeed(view, now: now, events: events)
     }
 
-    /// Whether a process with a newer certificate is using the name. Without a map, that is the only sign that the name
-    /// was reused.
+    /// Whether a process with a newer certificate is using the sender's name. Without a map, the certificate is the
+    /// only sign that the name was reused.
     private func isDisplaced(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         guard let other = heard[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
             other.heartbeat.incarnation != heartbeat.incarnation
@@ -85,8 +85,9 @@ struct Recovery {
         }
     }
 
-    /// Raises the alarm once. Just after a start, the first heartbeat may come from a foreign node although members are
-    /// running too, which is not worth reporting yet.
+    /// Raises the recovery alarm once, and clears it when the need has passed. An alarm about foreign nodes waits for
+    /// one heartbeat interval, because just after a start, the first heartbeat may come from a foreign node although
+    /// members are running too.
     private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
         guard need != .inProgress, need != .noController else { return }
@@ -106,7 +107,7 @@ struct Recovery {
         guard need(view) != nil else { return [] }
         let now = view.now
         return strangers.sorted().compactMap { name in
-            // Forwarded requests carry the clients' tokens.
+            // Forward only to trusted senders, because forwarded requests carry the clients' tokens.
             guard let sender = heard[name], sender.standing.permits(.testify),
                 now - sender.at < view.settings.failAfterMilliseconds
             else { return nil }
@@ -114,7 +115,8 @@ struct Recovery {
         }
     }
 
-    /// The last heartbeat of a node of another cluster, as long as the mismatch may be the controller's fault.
+    /// The last heartbeat of a node that belongs to another cluster, as long as the mismatch may be the controller's
+    /// fault.
     func stranger(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
         need(view) != nil && strangers.contains(name) ? heard[name].map { ($0.heartbeat, $0.at) } : nil
     }
@@ -144,7 +146,7 @@ struct Recovery {
         inquiry = Inquiry(request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
     }
 
-    /// Records the node's response to the current round, or returns the request for it.
+    /// Records the node's response to the current round. Returns the round's request if the node has not responded yet.
     mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
         guard let sender = heard[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
         return inquiry?.question(to: heartbeat, as: sender.standing, view)
@@ -177,7 +179,8 @@ struct Recovery {
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
         guard round.fence > 0 else {
-            // The gap is so large that no epoch comes close, even one that has been forgotten.
+            // The gap is so large that no existing epoch comes close to the fence, not even an epoch that no node
+            // reported.
             let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
             inquiry = Inquiry(request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
             return .waiting
@@ -188,10 +191,11 @@ struct Recovery {
         return .ready(draft)
     }
 
-    /// Whether the nodes have been instructed to accept no older map, which a failure cannot undo.
+    /// Whether the nodes have been instructed to reject older maps. A failed recovery does not undo the fence.
     var hasFenced: Bool { inquiry?.fence ?? 0 > 0 }
 
-    /// Fenced nodes accept no older map, so aborting the second round makes another recovery necessary.
+    /// Ends the current round. Fenced nodes reject older maps, so aborting the second round makes another recovery
+    /// necessary.
     mutating func abort(_ view: ClusterView) {
         if let inquiry, inquiry.fence > 0, conflict == nil {
             conflict = .unfinished(nodes: senderNames(of: inquiry.cluster, view))
@@ -214,8 +218,8 @@ struct Recovery {
         senders(of: cluster, view).map(\.heartbeat.name)
     }
 
-    /// The cluster of the stored state or, if that state does not know the nodes' cluster, the one to which most nodes
-    /// belong.
+    /// The cluster ID of the stored state. If that state does not know the nodes' cluster, the ID of the cluster to
+    /// which most nodes belong.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
         let rest: Set<String> = strangers.subtracting(request.excluded)

@@ -6,7 +6,7 @@ struct RecoveryDraft {
     var response: RecoveryDocument
     var map: ClusterMap
     var records: [NodeRecord]
-    /// Nodes that responded, but are not members.
+    /// The nodes that responded, but are no longer members.
     var departed: [Heartbeat]
     var former: [FormerNode]
     var policy: ReplicationPolicy?
@@ -52,7 +52,7 @@ struct RecoveryDraft {
         }
     }
 
-    /// Stores and publishes the recovered state. From here on the cluster works normally.
+    /// Stores and publishes the recovered state. The cluster then resumes normal operation.
     func install(in store: StateStore, random: inout any RandomNumberGenerator) throws(ControllerError)
         -> RecoveryDocument
     {
@@ -78,7 +78,7 @@ struct RecoveryDraft {
         (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
         next.nextNode = highestNode + Self.nodeIDGap + UInt32.random(in: 0...1_000_000, using: &random)
         for heartbeat in departed where next.node(named: heartbeat.name) == nil {
-            // The ID that it claims could be a member's.
+            // Assign a new ID, because the ID that the node claims could belong to a member.
             var record = NodeRecord(heartbeat, id: NodeID(next.nextNode))
             record.isRemoved = true
             next.nodes.append(record)

@@ -79,7 +79,8 @@ struct RecoveryDrafter {
         return witness
     }
 
-    /// A node that is not in the map is outdated, but the map's own nodes are not.
+    /// Whether the node reports that a recovery has dropped it, and the report is credible. The node and its witness,
+    /// if any, must both be in the map, because a node that is not in the map is outdated.
     private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
         guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
         return evidence.witness.map { map.node($0) != nil } ?? true
@@ -155,9 +156,9 @@ struct RecoveryDrafter {
         }
     }
 
-    /// Infers the policy that an operator set with `kv policy`, for when the controller's own record of it is lost.
-    /// Without that command, the map would have the policy of the configuration file. This does not apply below cluster
-    /// level 6, where the map has the policy with which the cluster was created.
+    /// Infers the policy that an operator set with `kv policy`, in case the controller's own record of it is lost.
+    /// Without that command, the map would have the policy of the configuration file. The inference does not hold below
+    /// cluster level 6, where the map has the policy with which the cluster was created.
     private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }

@@ -7,7 +7,7 @@ enum RecoveryNeed: Hashable, Sendable {
     case oldDirectory(node: String, theirs: UInt64, ours: UInt64)
     /// A node and the controller have different maps for the same epoch.
     case otherMap(node: String, epoch: UInt64)
-    /// A recovery was started, and these nodes now accept no other maps.
+    /// A recovery was started but not completed, and these nodes now reject maps from before it.
     case unfinished(nodes: [String])
     case inProgress
     /// The system partition has no leader.

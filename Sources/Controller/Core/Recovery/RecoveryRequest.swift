@@ -2,10 +2,10 @@
 public struct RecoveryRequest: Hashable, Sendable {
     /// Whether to continue although the newest writes of some partitions may be missing.
     public var acceptsLoss: Bool
-    /// The names of nodes whose data directories were restored from copies, if no other node remembers their newer
-    /// state.
+    /// The names of nodes whose data directories were restored from copies. They must be named here if no other node
+    /// remembers their newer state.
     public var restored: [String]
-    /// Whether this is a dry run, which only reports what would happen.
+    /// Whether this is a dry run, which only reports the plan.
     public var isRehearsal: Bool
     /// The names of nodes to trust although no known member's map lists them. They can become members.
     public var included: [String] = []

@@ -1,38 +1,39 @@
 import KVDocuments
 import KVProtocols
 
-/// Decides whose responses a recovery trusts: those of members, and of the nodes that the operator includes.
+/// Decides which nodes' responses a recovery trusts: the responses of members, and of the nodes that the operator
+/// includes.
 ///
-/// The maps are followed in ascending order of their epochs, and a map is accepted only if the previous map lists its
-/// sender. A removed node that claims a newer map is therefore dropped by a member's map before its own map is
+/// The maps are processed in ascending order of epoch, and a map is accepted only if the previous map lists its sender.
+/// If a removed node claims a newer map, a member's map therefore excludes the node before the node's own map is
 /// considered.
 struct Vetting {
     /// A node that sends heartbeats.
     struct Sender {
         var heartbeat: Heartbeat
         var standing: Standing
-        /// Monotonic milliseconds.
+        /// When the heartbeat arrived, in monotonic milliseconds.
         var at: Int
     }
 
     /// A sender that is not trusted.
     struct Outsider {
         let heartbeat: Heartbeat
-        /// The partitions for which it claims to have records.
+        /// The partitions for which the sender claims to have records.
         let claims: [Int]
-        /// Whether the recovery needs the operator to include or exclude it.
+        /// Whether the operator must include or exclude the sender before the recovery can run.
         let isUndecided: Bool
-        /// Whether it is to be remembered as a removed node.
+        /// Whether the sender is to be recorded as a removed node.
         let hasLeft: Bool
     }
 
     let trusted: [String: Inquiry.Response]
     /// The newest trusted map.
     let map: ClusterMap?
-    /// In order of their names.
+    /// The untrusted senders, sorted by name.
     let outsiders: [Outsider]
 
-    /// - Parameter own: the controller's map, if it is of the cluster that is being recovered.
+    /// - Parameter own: the controller's map, if it belongs to the cluster that is being recovered.
     init(_ round: Inquiry, senders: [Sender], own: ClusterMap?) {
         let request: RecoveryRequest = round.request
         // An earlier recovery, or the first round of this one, may have started from the highest plausible number.
@@ -50,7 +51,7 @@ struct Vetting {
             }
         }
         var (trusted, map): ([String: Inquiry.Response], ClusterMap?) = (members(of: own), own)
-        // If no member of the controller's map responds, only the configuration is left.
+        // If no member of the controller's map responds, fall back on the configuration to decide which nodes to trust.
         if trusted.keys.allSatisfy(request.included.contains) { trusted = members(of: nil) }
         while let next = Self.map(after: map?.epoch ?? 0, in: trusted) {
             trusted = members(of: next)
@@ -77,7 +78,7 @@ struct Vetting {
             && ids.reduce(response.heartbeat.node, max) <= CounterRange.plausibleNode
     }
 
-    /// `nil` for a member that has merely not responded.
+    /// Classifies an untrusted sender. Returns `nil` for a member that has merely not responded.
     private static func outsider(_ sender: Sender, _ round: Inquiry, _ map: ClusterMap?) -> Outsider? {
         let (heartbeat, name): (Heartbeat, String) = (sender.heartbeat, sender.heartbeat.name)
         let holdings: Holdings? = round.responses[name]?.holdings
@@ -87,7 +88,7 @@ struct Vetting {
         let all: Range<Int> = 0..<(map?.partitions.count ?? 1)
         let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
         let claims: [Int] = reported?.filter { map == nil || all.contains($0) } ?? Array(all)
-        // The data of a dropped node was given up when it was dropped, unless it has served since.
+        // Dropping a node has already discarded its data, unless the node has served requests since.
         let isDropped: Bool = map?.hasDropped(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false

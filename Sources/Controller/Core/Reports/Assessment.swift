@@ -2,15 +2,16 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// The health of every partition at one moment, with planned changes distinguished from faults. All documents are built
-/// from it.
+/// The health of every partition at one moment, with planned changes distinguished from faults. All status documents
+/// are built from an assessment.
 struct Assessment {
     struct Partition {
         let health: ClusterHealth.Partition
         let leader: LeaderReport?
         let state: PartitionsDocument.State
         let redundancy: RedundancyDocument
-        /// Whether the partition lacks a leader, or a complete replica, and no planned change explains that.
+        /// Whether the partition lacks a leader (`hasLostLeader`) or a complete replica (`hasLostReplica`) without a
+        /// planned change that explains it.
         let hasLostLeader: Bool
         let hasLostReplica: Bool
         /// Whether the controller has yet to see the partition working.
@@ -24,7 +25,7 @@ struct Assessment {
 
     let health: ClusterHealth
     let observed: ObservedFailures
-    /// Empty before the first map.
+    /// The assessment of each partition. Empty before the first map.
     let partitions: [Partition]
 
     /// O(partitions).
@@ -73,7 +74,7 @@ struct Assessment {
         }
     }
 
-    /// `nil` before the first map.
+    /// The number of partitions in which reads and writes are unavailable; `nil` before the first map.
     var unavailable: UnavailableDocument? {
         guard !partitions.isEmpty else { return nil }
         return UnavailableDocument(reads: partitions.count { !$0.reads }, writes: partitions.count { !$0.writes })
@@ -94,7 +95,7 @@ extension RedundancyDocument {
 }
 
 extension ClusterView {
-    /// O(partitions + missing links).
+    /// Builds the health model of the cluster. O(partitions + missing links).
     func health(leaders: [LeaderReport?]) -> ClusterHealth {
         var nodes: [NodeID: ClusterHealth.Node] = [:]
         for record in state.members {

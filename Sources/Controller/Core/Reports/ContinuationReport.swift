@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// Reports that there is, or could be, a second cluster with this one's nodes.
+/// Reports that a second cluster has formed, or could form, from this cluster's nodes.
 struct ContinuationReport {
     let view: ClusterView
     /// See `ForeignProcesses.divergedNames`.

@@ -8,7 +8,7 @@ struct FailureReport {
     let assessment: Assessment
     let isHalted: Bool
 
-    /// The effect on clients of the partitions without a quorum; `nil` if there are none.
+    /// Describes how the partitions without a quorum affect clients; `nil` if all partitions have a quorum.
     static func effect(on partitions: [ClusterHealth.Partition]) -> String? {
         let stuck: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
         guard !stuck.isEmpty else { return nil }
@@ -46,7 +46,7 @@ struct FailureReport {
         return view.state.members.compactMap { node in
             guard let status = view.detector.status(of: node.id), !status.condition.isLive else { return nil }
             let held: [Int] = map.partitions.indices.filter { map.partitions[$0].members.contains(node.id) }
-            // The outage has advice of its own.
+            // A node that causes an outage is covered by `outage()`.
             guard !held.isEmpty, held.allSatisfy({ assessment.partitions[$0].health.hasQuorum }) else { return nil }
             guard view.capacity(of: takers) >= map.policy.replicas else {
                 return "No other node can take the replicas of \(node.name). Bring it back, or add a node"

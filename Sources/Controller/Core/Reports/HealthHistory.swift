@@ -1,9 +1,10 @@
 import KVPlacement
 import KVProtocols
 
-/// The in-memory history that the health status needs between two calls.
+/// The in-memory history that the health status depends on.
 struct HealthHistory {
-    /// The maximum duration of a planned leader change: the operations in flight, an election and one retry of it.
+    /// The maximum duration of a planned leader change: finishing the operations in flight, an election, and one retry
+    /// of the election.
     private static let handoverMilliseconds = 2_000
     /// The longest pause between two moves of one plan.
     static let planningMilliseconds = 10_000
@@ -18,7 +19,7 @@ struct HealthHistory {
     private(set) var map: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
     private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
-    /// Until this time, a configured node without a heartbeat counts as one that an operator is adding.
+    /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
     let addingUntil: Int
 
     /// - Parameter map: the map stored by an earlier process.
@@ -29,7 +30,7 @@ struct HealthHistory {
         addingUntil = map == nil ? now : now + Self.joiningMilliseconds
     }
 
-    /// Call every 100 ms.
+    /// Records the current state. Call it every 100 ms.
     mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
         gaps.step(isLed: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
@@ -38,7 +39,7 @@ struct HealthHistory {
         if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
     }
 
-    /// A node whose map has at least this epoch knows the current membership of the system partition.
+    /// The map epoch from which a node knows the current membership of the system partition.
     func epoch(ofSystemIn current: ClusterMap) -> UInt64 {
         current.system == system.membership ? system.mapEpoch : current.epoch
     }

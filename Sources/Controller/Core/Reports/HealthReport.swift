@@ -5,7 +5,7 @@ import KVProtocols
 /// Builds the document of `GET /health`.
 struct HealthReport {
     let view: ClusterView
-    /// Milliseconds since 1970.
+    /// The current time, in milliseconds since 1970.
     let wall: Int
     let changes: PlannedChanges
     let assessment: Assessment
@@ -95,7 +95,7 @@ struct HealthReport {
         let incomplete = assessment.partitions.count(where: \.hasLostReplica)
         if incomplete > 0 {
             let message = "\(Wording.partitions(incomplete)) \(incomplete == 1 ? "is" : "are") under-replicated"
-            // The summary of the partitions counts these only as leaderless.
+            // The partition summary counts a partition that is both leaderless and under-replicated only as leaderless.
             let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
             reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
@@ -154,7 +154,8 @@ struct HealthReport {
         return reasons
     }
 
-    /// Each link is listed once, under the node that has more unstable links.
+    /// One sentence for each node with unstable links. Each link is listed once, under the end that has more unstable
+    /// links.
     private func unstableLinkReasons() -> [String] {
         view.state.members.compactMap { node in
             let all: [NodeID] = view.unstablePeers(of: node.id)
@@ -182,9 +183,9 @@ struct HealthReport {
         ].flatMap { $0 }
     }
 
-    /// Notes about nodes that may be configured for another cluster. They are accepted anyway, because the cluster's
-    /// name is free text and may have been changed in only one file. For the same reason, nothing is reported unless
-    /// another node reports the same cluster name as the controller.
+    /// Notes about nodes that may be configured for another cluster. Such nodes are accepted anyway, because the
+    /// cluster's name is free text and may have been changed in only one file. For the same reason, nothing is reported
+    /// unless another node reports the same cluster name as the controller.
     private func nameNotes() -> [String] {
         guard view.state.members.contains(where: { view.reports[$0.id]?.clusterName == view.settings.cluster }) else {
             return []

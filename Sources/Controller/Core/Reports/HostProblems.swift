@@ -7,7 +7,8 @@ struct HostProblems {
     private var diskProblem: String?
     private var tokenProblem: String?
     private var portProblem: Reason?
-    /// The notes of a separate controller. An embedded controller's notes are in its node's `Heartbeat.notes`.
+    /// The health notes about a separate controller's machine. An embedded controller's notes are in its node's
+    /// `Heartbeat.notes`.
     var notes: [String] = []
 
     var reasons: [Reason] {
@@ -16,7 +17,7 @@ struct HostProblems {
         return [disk, tokens, portProblem].compactMap { $0 }
     }
 
-    /// - Parameter peers: empty while the control port is reachable.
+    /// - Parameter peers: the nodes that cannot reach the control port; empty while it is reachable.
     mutating func note(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
         guard !peers.isEmpty else { return portProblem = nil }
         let problem =

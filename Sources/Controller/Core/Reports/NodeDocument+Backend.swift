@@ -19,7 +19,7 @@ extension NodeDocument {
             (document.bytesAfter, document.error) = (change.bytesAfter, change.error)
             return document
         }
-        // The last heartbeat of a node that is down does not describe a recent window.
+        // Omit the latencies of a node that is down, because its last heartbeat does not cover a recent window.
         guard let latency = heartbeat.latency, state != .down, state != .failed else { return }
         func summary(_ summary: LatencyReport.Summary?) -> LatencyDocument.Summary? {
             summary.map { .init(count: $0.count, p50Nanoseconds: $0.p50, p99Nanoseconds: $0.p99) }

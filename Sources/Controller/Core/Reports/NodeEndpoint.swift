@@ -1,10 +1,10 @@
 /// A node to which requests can be forwarded.
 package struct NodeEndpoint: Hashable, Sendable {
     package var name: String
-    /// `host:port` of its HTTP server.
+    /// The `host:port` of the node's HTTP server.
     package var address: String
-    /// Whether other nodes should be preferred, because it is stopping, can't reach its peers, or its heartbeat is
-    /// late.
+    /// Whether other nodes should be preferred, because this node is stopping, can't reach its peers, or is late with
+    /// its heartbeat.
     package var isDoubtful: Bool
 
     package init(name: String, address: String, isDoubtful: Bool = false) {

@@ -8,8 +8,8 @@ struct NodesReport {
     let rejections: Rejections
     let recovery: Recovery
 
-    /// All members, and the configured nodes that have not joined yet. Nodes with problems come first, then they are
-    /// sorted by name. O(partitions).
+    /// All members, and the configured nodes that have not joined yet, sorted by state (problems first) and then by
+    /// name. O(partitions).
     func nodes() -> NodesDocument {
         let leading = leadingCounts()
         var responses = view.state.members.map { document(for: $0, leading: leading) }
@@ -122,7 +122,8 @@ struct NodesReport {
         return response
     }
 
-    /// A configured node that belongs to another cluster, as long as that may be the controller's fault.
+    /// The document for a configured node that belongs to another cluster, as long as the mismatch may be the
+    /// controller's fault.
     private func stranger(_ name: String) -> NodeDocument? {
         guard let (heartbeat, heardAt) = recovery.stranger(name, view) else { return nil }
         let silent = max(0, view.now - heardAt)

@@ -42,7 +42,7 @@ struct ObservedFailures {
                 period.contains(where: { $0.last - first >= Self.minimumDurationMilliseconds })
             else { continue }
             for series in period {
-                // An outage has a reason of its own.
+                // Skip the partitions with an outage, which is reported separately.
                 let failing: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
                     $0 < count && health.partition($0).writes
                         && !Self.hasEnded(series, with: memory.lastOutages[$0], view)
@@ -55,14 +55,16 @@ struct ObservedFailures {
         }
     }
 
-    /// The failures of an outage count only briefly after it, in case a node is flapping.
+    /// Whether the failures belong to an outage that is over. They still count for a short time after the outage, in
+    /// case a node is flapping.
     private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
         // An embedded controller often starts because an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
         return series.last <= end + aftermathMilliseconds && view.now >= end + 2 * aftermathMilliseconds
     }
 
-    /// A node that is down or isolated is reported as such, and its failures are no evidence about the partitions.
+    /// The failures that the nodes report. Nodes that are down or isolated are skipped: they are reported separately,
+    /// and their failures are no evidence about the partitions.
     private static func series(_ view: ClusterView) -> [Series] {
         view.state.members.flatMap { node -> [Series] in
             guard let failures = view.reports[node.id]?.failures, let status = view.detector.status(of: node.id),
@@ -76,7 +78,7 @@ struct ObservedFailures {
         }
     }
 
-    /// Joins the series that follow each other closely, because a client may send each request to another node.
+    /// Groups the series that follow each other closely, because a client may send each request to a different node.
     private static func periods(of all: [Series]) -> [[Series]] {
         var periods: [[Series]] = []
         var end: Int = .min
@@ -98,7 +100,8 @@ struct ObservedFailures {
                 + "the disks and links of these nodes; kv status --probe tests each node")
     }
 
-    /// The causes that affect the most partitions come first. A missing leader is usually their effect.
+    /// Describes the causes, starting with those that affect the most partitions. A missing leader comes last, because
+    /// it is usually an effect of another cause.
     private func causes(_ view: ClusterView) -> [String] {
         func names(_ nodes: [NodeID]) -> String { Wording.list(Set(nodes).map(view.name).sorted()) }
         let groups: [String: [Series]] = Dictionary(grouping: current) {

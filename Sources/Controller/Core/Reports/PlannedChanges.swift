@@ -51,7 +51,7 @@ struct PlannedChanges {
 
     /// Notes about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
-        // A dropped node must not simply be started, and has advice of its own.
+        // Skip dropped nodes: they must not simply be started, and have their own advice.
         var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.dropped(named: $0) == nil }.map {
             "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
         }

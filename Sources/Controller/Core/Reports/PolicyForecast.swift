@@ -4,8 +4,8 @@ package import KVProtocols
 
 /// Predicts which failures a policy would survive on given nodes, once all of them are up and all moves have finished.
 package enum PolicyForecast {
-    /// For a cluster that is created with these nodes.
-    /// - Parameter nodes: each one's zone and weight, in the order of the configuration.
+    /// The redundancy of a cluster that is created with these nodes.
+    /// - Parameter nodes: each node's zone and weight, in the order of the configuration.
     package static func redundancy(
         of policy: ReplicationPolicy, nodes: [(zone: String, weight: Int?)], partitions: Int, isolatesZones: Bool
     ) -> RedundancyDocument? {
@@ -18,8 +18,8 @@ package enum PolicyForecast {
         return redundancy(of: policy, sets: sets.map { Membership(initial: $0, quorum: policy.quorum) }, nodes: placed)
     }
 
-    /// For a change in a running cluster. Sizes are estimates: the size of the nodes' files divided by their number of
-    /// replicas. O(partitions × nodes).
+    /// Predicts the effect of a policy change in a running cluster. Sizes are estimates: the size of the nodes' files
+    /// divided by their number of replicas. O(partitions × nodes).
     static func plan(for policy: ReplicationPolicy, _ view: ClusterView, space: SpaceBudget) throws(ControllerError)
         -> PolicyPlanDocument
     {

@@ -1,8 +1,8 @@
 public import KVProtocols
 
 extension ReplicationPolicy {
-    /// A note for operators about the consequences of having this few nodes; `nil` if there are enough to tolerate a
-    /// node failure.
+    /// A note for operators about the consequences of having only `nodes` nodes; `nil` if there are enough nodes to
+    /// tolerate a node failure.
     public func remark(nodes: Int) -> String? {
         guard nodes > 0, replicas > 1 else {
             return nodes > 1

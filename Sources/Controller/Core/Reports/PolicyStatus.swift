@@ -8,8 +8,8 @@ struct PolicyStatus {
 
     /// The policy that an operator last set with `kv policy`, or else the policy of the configuration file.
     ///
-    /// The file can only raise the replication factor and the write quorum. An operator who lowered them by mistake, or
-    /// with an old file that earlier releases ignored, would notice only when a disk fails.
+    /// The file can only raise the replication factor and the write quorum. Otherwise a mistake, or an old file that
+    /// earlier releases ignored, could lower them, and the operator would notice only when a disk fails.
     var wantedPolicy: ReplicationPolicy {
         if let said = view.state.policy { return said }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
@@ -38,7 +38,7 @@ struct PolicyStatus {
     /// `kv policy` overrode it.
     var unapplied: String? {
         let configured: ReplicationPolicy = view.settings.policy
-        // A standby lacks the record of `kv policy`, and would advise undoing it.
+        // A standby lacks the record of `kv policy`, and would advise undoing that command.
         guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
         if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
             return "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
@@ -96,7 +96,7 @@ struct PolicyStatus {
         if healthy < replicas, !pending.contains(where: \.element.isJoint) {
             return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
         }
-        // A set keeps its dropped members until other nodes can replace them.
+        // A member set keeps its dropped members until other nodes can replace them.
         if pending.allSatisfy({ !$1.isJoint && $1.members.contains { map.node($0) == nil } }) {
             return "\(prefix) a node to take over their lost replicas. Bring one back, or add one"
         }

@@ -4,7 +4,8 @@ import KVProtocols
 /// Finds unfinished restores in the audit trail. Only the client that runs a restore knows its outcome, and a killed
 /// client reports nothing.
 enum RestoreReport {
-    /// Lets the note expire if the restore was abandoned, or its client is too old to report an end.
+    /// How long an unfinished restore or a lost partition is reported. The report must expire, because the restore may
+    /// have been abandoned, or its client may be too old to report the end.
     private static let lifetimeMilliseconds: Int = 7 * 86_400_000
     private static let maximumNotes = 4
 
@@ -27,10 +28,11 @@ enum RestoreReport {
             prefix = Array(parts.dropFirst().joined().utf8.dropLast(isTruncated ? "…".utf8.count : 0))
         }
 
-        /// See `Wording.label(ofPartitions:)`; `nil` stands for all.
+        /// The label of the restored partitions (see `Wording.label(ofPartitions:)`); `nil` means all partitions.
         var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
 
-        /// The label of a long list ends in a checksum, so it includes only an identical label.
+        /// Whether this restore includes all partitions in `label`. The label of a long list ends in a checksum, so it
+        /// includes only an identical label.
         func includes(partitions label: Substring?) -> Bool {
             guard let partitions, partitions != label else { return true }
             guard let own = Wording.ranges(in: partitions), let others = label.flatMap(Wording.ranges(in:)) else {
@@ -39,23 +41,23 @@ enum RestoreReport {
             return others.allSatisfy { other in own.contains { other.clamped(to: $0) == other } }
         }
 
-        /// A restore that kept existing keys with different values exits with a failure, but no key is missing.
+        /// Whether the restore left no key missing. A restore that kept existing keys with different values exits with
+        /// a failure, but is complete.
         var isComplete: Bool {
             let outcomes: [String?] = [AuditRecord.Outcome.ok, .failed].map(\.rawValue)
             return outcomes.contains(event.audit?.outcome)
                 && !fields.contains { $0.hasPrefix("rejected=") && $0 != "rejected=0" }
         }
 
-        /// The two records can come from different nodes, so neither their order nor their timestamps alone are
-        /// conclusive.
+        /// Whether this end record completes the restore that began with `start`. The two records can come from
+        /// different nodes, so neither their order nor their timestamps alone are conclusive.
         func covers(_ start: Report) -> Bool {
             start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)
         }
     }
 
-    /// The start events of the restores that no complete restore has covered since. Those with the shortest prefix come
-    /// first.
+    /// The start events of the restores that no later complete restore has covered, shortest prefix first.
     static func unfinished(in events: [ClusterEvent]) -> [ClusterEvent] { open(in: events).map(\.event) }
 
     static func unrestored(_ lost: LostPartitions?, wall: Int) -> [Int] {

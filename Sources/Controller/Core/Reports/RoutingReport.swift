@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Where keys are stored, and which nodes should receive requests.
+/// Reports where keys are stored, and which nodes should receive requests.
 struct RoutingReport {
     let view: ClusterView
 

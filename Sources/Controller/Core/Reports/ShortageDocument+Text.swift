@@ -5,7 +5,7 @@ import KVProtocols
 extension ShortageDocument {
     private static let maximumListed: Int = 32
 
-    /// `nil` if no partition waits.
+    /// Returns `nil` if no partition is waiting for space.
     init?(_ shortage: SpaceShortage, _ view: ClusterView) {
         guard !shortage.partitions.isEmpty else { return nil }
         self.init(partitions: shortage.partitions.sorted(), nodes: shortage.nodes.map(view.name).sorted())

@@ -5,7 +5,7 @@ import KVProtocols
 struct UpgradeStatus {
     let view: ClusterView
 
-    /// The next step of an upgrade. Before the first map there is none.
+    /// The progress of the upgrade. Before the first map, no upgrade is pending.
     func document() -> UpgradeDocument {
         let level = view.clusterMap?.level ?? ClusterLevel.newest
         return UpgradeDocument(

@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Reports partitions that could lose several replicas with one machine.
+/// Reports partitions that could lose several replicas if one machine fails.
 struct ZoneReport {
     let view: ClusterView
 
@@ -34,7 +34,8 @@ struct ZoneReport {
         if view.settings.isolatesZones, view.clusterMap != nil, !view.isolatesZones {
             notes.append("isolate_zones takes effect when the upgrade is finished (kv upgrade)")
         }
-        // Only a note, because containers and NAT can give different machines one address.
+        // This is a note and not a health reason, because containers and NAT can give different machines the same
+        // address.
         let shared: Int = crowdedPartitions { Self.remoteHost(of: $0.address) }
         if shared > 0 {
             notes.append(
@@ -44,7 +45,8 @@ struct ZoneReport {
         return notes
     }
 
-    /// Failed nodes and moves make zones critical only for a while, and have their own messages.
+    /// A note about the zones whose failure would make partitions unavailable. Only healthy partitions count: failed
+    /// nodes and moves make a zone critical only temporarily, and are reported separately.
     private func criticalZones(_ assessment: Assessment) -> [String] {
         let zones: [String] = assessment.partitions.indices.filter { assessment.partitions[$0].state == .ok }
             .compactMap(assessment.health.criticalZone)
@@ -66,7 +68,7 @@ struct ZoneReport {
         return map.partitions.count { isolation.isCrowded($0.members) || isolation.isCrowded($0.previous ?? []) }
     }
 
-    /// Empty for a loopback address.
+    /// The host part of the address; empty for a loopback address.
     private static func remoteHost(of address: String) -> String {
         let host = String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
         return host.hasPrefix("127.") || host == "localhost" || host == "[::1]" ? "" : host

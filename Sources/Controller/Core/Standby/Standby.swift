@@ -1,14 +1,17 @@
 import KVProtocols
 import Logging
 
-/// Describes the cluster while no controller is available, from the saved map and the heartbeats of the nodes that are
-/// searching for one. It makes no decisions, stores nothing and needs no timer. Times are in milliseconds.
+/// Reports the cluster's status while no controller is available, using the saved map and the heartbeats of the nodes
+/// that are searching for a controller. It makes no decisions, stores nothing and needs no timer. Times are in
+/// milliseconds.
 struct Standby {
-    /// Shorter periods without a controller are ordinary elections.
+    /// How long the controller must be missing before heartbeats start the standby's core. Shorter periods are ordinary
+    /// elections.
     private static let delay: Int = 1_000
-    /// A node that has no controller searches for one more often than this.
+    /// An upper bound on the interval at which a node without a controller searches for one.
     private static let longestSearch: Int = 5_000
-    /// Shorter than the gap between ticks that the failure detector interprets as a pause of its own process.
+    /// The interval of the simulated ticks. It is shorter than the gap that the failure detector interprets as a pause
+    /// of its own process.
     private static let tickInterval: Int = 500
     /// Discards all output, because a standby's events are not part of the cluster's history.
     private static let silence = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
@@ -28,7 +31,7 @@ struct Standby {
     private let clock: ControllerClock
     private var period: Period?
 
-    /// - Parameter host: the node that it runs on; `nil` in a separate controller.
+    /// - Parameter host: the name of the node that runs this standby; `nil` in a separate controller.
     init(host: String?, settings: ControllerSettings, clock: ControllerClock) {
         self.host = host
         self.settings = settings
@@ -48,7 +51,7 @@ struct Standby {
         period = current
         guard current.core != nil || now - current.begunAt >= Self.delay, let core = try core(for: status)
         else { return }
-        // Responses and errors are both verdicts, which only an active controller may send.
+        // Discard the reply or the error. Both are verdicts, which only an active controller may send.
         _ = try? core.heartbeat(heartbeat)
     }
 
@@ -59,7 +62,7 @@ struct Standby {
         var current: Period = currentPeriod(now: now)
         defer { period = current }
         if current.core?.clusterMap?.epoch != map.epoch {
-            // The generator is used only for IDs that never leave this core.
+            // The random generator is used only for IDs that never leave this core.
             current.core = try ControllerCore(
                 settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence,
                 clock: clock,
@@ -97,11 +100,11 @@ struct Standby {
 
 /// The information that a `Standby`'s process has in addition to heartbeats.
 struct StandbyContext {
-    /// `nil` in a separate controller.
+    /// The name of the node that runs the standby; `nil` in a separate controller.
     let host: String?
-    /// The elected controller, which does not respond.
+    /// The elected controller, if there is one although it does not respond.
     let leader: NodeID?
-    /// The host and the peers that it has a link to.
+    /// The host, and the peers to which the host has a link.
     let running: Set<NodeID>
     /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.
     let unheard: Set<NodeID>

@@ -2,7 +2,7 @@ package import KVProtocols
 import KVSystem
 import Logging
 
-/// Runs a `Standby` on a queue of its own, so that the status never waits for a controller that is blocked on a disk.
+/// Runs a `Standby` on its own queue, so that a status request never waits for a controller that is blocked on a disk.
 package actor StandbyController {
     private var standby: Standby
     private var isFailureLogged: Bool = false

@@ -7,7 +7,7 @@ struct StandbyReport {
     private let view: ClusterView
     private let standbyContext: StandbyContext
 
-    /// `nil` for the view of a controller.
+    /// Returns `nil` unless the view belongs to a standby.
     init?(_ view: ClusterView) {
         guard let standbyContext = view.standbyContext else { return nil }
         self.view = view
@@ -48,7 +48,8 @@ struct StandbyReport {
                 + "recover has run")
     }
 
-    /// No node can distinguish the failure of its peers from its own isolation.
+    /// A note that this is only the host's view, if some nodes appear to be down. No node can distinguish the failure
+    /// of its peers from its own isolation.
     var notes: [String] {
         guard let host = standbyContext.host, view.state.members.contains(where: { !view.detector.isLive($0.id) })
         else {

@@ -15,7 +15,7 @@ struct ControllerState: Hashable, Sendable, Codable {
     var nextNode: UInt32 = 1
     /// The shared settings of an embedded controller. They take precedence over the configuration file.
     var settings: SharedSettings?
-    /// In order of first contact.
+    /// The node records, in order of first contact.
     var nodes: [NodeRecord] = []
     /// Removed nodes that memberships still list. They are kept so that their names can be shown.
     var former: [FormerNode] = []
@@ -51,7 +51,7 @@ extension ControllerState {
         }
     }
 
-    /// Fields that are missing from the state of an earlier release get their defaults.
+    /// Decodes a stored state. Fields that are missing from the state of an earlier release get their defaults.
     init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: CodingKeys.self)
         format = try container.decode(Int.self, forKey: .format)
@@ -71,8 +71,7 @@ extension ControllerState {
     }
 }
 
-/// The partitions that recoveries have continued without a complete replica. They stay listed until a restore covers
-/// them.
+/// The partitions that had no complete replica left in a recovery. They stay listed until a restore covers them.
 struct LostPartitions: Hashable, Sendable, Codable {
     let numbers: [Int]
     /// The time of the last such recovery, in milliseconds since 1970.
@@ -84,7 +83,8 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var name: String
     var id: NodeID
     var incarnation: UInt64
-    /// The highest boot counter and durable journal position seen. They are stored within seconds.
+    /// The highest boot counter (`boot`) and durable journal position (`durable`) that the node has reported. Changes
+    /// are saved within seconds.
     var boot: UInt64
     var durable: UInt64
     var address: String
@@ -116,9 +116,9 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var renewal: Renewal?
 
     struct Renewal: Hashable, Sendable, Codable {
-        /// The previous incarnation, which the machine from which the copy was made also has.
+        /// The previous incarnation, which the original directory also has.
         var incarnation: UInt64
-        /// The fence of that recovery, which only the copy knows.
+        /// The fence of the recovery. Only the restored copy knows it.
         var fence: UInt64
     }
 

@@ -4,9 +4,9 @@ import KVProtocols
 
 /// Stores the controller's state as metadata in a backend.
 ///
-/// The map is stored in parts, under one of two alternating names. The head, which holds the valid name and the map's
-/// checksum, comes last in the batch. Backends apply batches in order, so a crash leaves either the old head with the
-/// old map, or the new head with the new map.
+/// The map is stored in parts, under one of two alternating names. The head entry holds the state, the name that is
+/// current and the map's checksum, and comes last in the batch. Backends apply batches in order, so a crash leaves
+/// either the old head with the old map, or the new head with the new map.
 struct ControllerStore: StatePersistence {
     private struct Head: Codable {
         var state: ControllerState
@@ -20,7 +20,7 @@ struct ControllerStore: StatePersistence {
     }
 
     private static let headName = StoreOwnership.controllerStateName
-    /// Metadata values hold 1 MiB at most.
+    /// The size of each part of the map, in bytes. A metadata value holds at most 1 MiB.
     private static let partLength = 512 << 10
 
     private let backend: any StorageBackend

@@ -10,7 +10,7 @@ protocol StatePersistence {
     func save(_ log: EventLog) throws(StorageError)
     /// Saves the result of a recovery.
     mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError)
-    /// Set once another controller may have taken over. It describes the outcome of the last write.
+    /// Non-nil once another controller may have taken over. The error describes the outcome of the last write.
     var revocation: ControllerError? { get }
 }
 
@@ -19,7 +19,7 @@ extension StatePersistence {
     var revocation: ControllerError? { nil }
 }
 
-/// Empty before the first start.
+/// The result of `StatePersistence.load`. Empty before the first start.
 struct StoredState {
     var state: ControllerState?
     var map: ClusterMap?
