@@ -30,14 +30,15 @@ public struct BackendFactory: Sendable {
         self.init(type, summary, options, [], loadsLibrary, { _ in BackendDescription() }, open)
     }
 
-    /// A factory whose options can be checked before a node starts. `open` should read them through the declarations.
+    /// A factory whose options can be checked before a node starts. `open` should read the options through
+    /// `declarations`.
     public init(
         type: String, summary: String, declaring declarations: [OptionDeclaration], loadsLibrary: Bool = false,
         describe: @escaping Describe = { _ in BackendDescription() },
         open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) {
         let names = (loadsLibrary ? [Self.libraryOption] : []) + declarations.map(\.name)
-        // A backend that reads an integer directly must not find "512MiB" in its place.
+        // Convert values with a unit, such as "512MiB", because a backend may read the option directly as an integer.
         self.init(type, summary, names, declarations, loadsLibrary, describe) { given throws(StorageError) in
             var context: BackendContext = given
             for option in declarations {
@@ -102,8 +103,8 @@ public struct BackendFactory: Sendable {
         }
     }
 
-    /// The names of the options that must not be printed. This loads a plugin's library. If that fails, any of its
-    /// string options may be secret.
+    /// The names of the options that must not be printed. This loads a plugin's library. If loading fails, every string
+    /// option except `library` is treated as secret.
     package func secretNames(among given: [String: OptionValue]) -> Set<String> {
         var declarations: [OptionDeclaration] = declaredOptions
         let strings: Set<String> = Set(given.filter { $0.key != Self.libraryOption && $0.value.string != nil }.keys)
@@ -146,8 +147,8 @@ public struct BackendContext: Sendable {
     /// The cluster's number of partitions. It is the same each time a directory is opened.
     public var partitions: Int
     public var options: [String: OptionValue]
-    /// The highest `ClusterLevel` whose formats a new store may use. It is below the newest while the cluster can still
-    /// be rolled back to an older release. An existing store keeps its format.
+    /// The highest `ClusterLevel` whose formats a new store may use. It is below the newest level while the cluster can
+    /// still be rolled back to an older release. An existing store keeps its format.
     public var level: Int = ClusterLevel.newest
 
     public init(path: String, partitions: Int, options: [String: OptionValue] = [:]) {

@@ -137,15 +137,16 @@ public struct ScanPage: Hashable, Sendable {
 public struct BackendCapabilities: Hashable, Sendable {
     /// Whether, after a crash, a batch is either entirely present or entirely absent.
     public var atomicBatches: Bool
-    /// Whether data survives the process. Only the memory backend's data does not. A replicated node rejects such a
-    /// backend unless it is configured to allow it.
+    /// Whether data survives the process's exit. Only the memory backend is not durable. A replicated node rejects a
+    /// non-durable backend unless the node's configuration allows it.
     public var durable: Bool
     /// Whether `scan` costs O(limit) instead of O(keys).
     public var orderedScan: Bool
     /// The maximum value length in bytes, at least 1 MiB. The node splits longer values into several records.
     public var maximumValueLength: Int
-    /// The backend checksums several records together, so corruption of one can make its neighbors and scans across
-    /// them throw `.damaged`. It must still never return a wrong record or report a stored one as absent.
+    /// Whether the backend checksums several records together. If so, one corrupt record can make reads of its
+    /// neighbors, and scans across them, throw `.damaged`. The backend must still never return a wrong record or report
+    /// a stored record as absent.
     public var blockChecksums = false
 
     public init(

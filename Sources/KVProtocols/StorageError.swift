@@ -44,7 +44,7 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
     /// Creates an error for a store that is temporarily unavailable, as when its server restarts. The code is `.io`.
     ///
     /// A read that throws this error is not treated as corruption. A write that throws it is retried and does not
-    /// poison the store, so it must not have been applied, and must not take effect later.
+    /// poison the store, so the write must not have been applied, and must not take effect later.
     public static func unavailable(_ message: String, cause: String = "", path: String = "") -> StorageError {
         var error = StorageError(.io, message, cause: cause, path: path)
         error.isTemporary = true

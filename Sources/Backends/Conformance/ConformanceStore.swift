@@ -8,12 +8,12 @@ public final class ConformanceStore {
     public private(set) var backend: any StorageBackend
     /// The backend's data directory.
     public let directory: String
-    /// The released name of `directory`.
+    /// An alias of `directory`, kept because this name has been released.
     public var folder: String { directory }
     /// The seed for the case's random choices.
     public let seed: UInt64
 
-    /// Counts the work that the case has done so far.
+    /// Statistics of the work that the case has done so far.
     public var figures = ConformanceFigures()
 
     let suite: ConformanceSuite

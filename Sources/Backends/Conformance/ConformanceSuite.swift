@@ -23,9 +23,9 @@ public struct ConformanceSuite: Sendable {
     public let temporaryFolder: String
     /// The seed for randomized cases. Failures report it, and the same seed repeats the same operations.
     public let seed: UInt64
-    /// Corrupts the stored bytes of one record, bypassing the backend. See `ConformanceSuite.init`.
+    /// The hook that corrupts the stored bytes of one record, bypassing the backend. See `ConformanceSuite.init`.
     public let damage: Damage
-    /// Starts the worker processes, which the suite kills or injects faults into.
+    /// The program that starts the worker processes, which the suite kills or injects faults into.
     public let worker: ConformanceWorker?
     /// Whether to run the cases that take minutes, and to run other cases much more thoroughly.
     public let isLong: Bool
@@ -43,14 +43,15 @@ public struct ConformanceSuite: Sendable {
     /// The number of partitions of every store that the suite opens.
     public static let partitions = 8
 
+    /// Creates a suite for one backend.
     /// - Parameters:
-    ///   - factory: opens the backend. It is called with an empty directory of mode 0700, or with one that the backend
-    ///     has used before.
+    ///   - factory: opens the backend. It is called with an empty directory of mode 0700, or with a directory that the
+    ///     backend has used before.
     ///   - options: passed to the backend each time it is opened.
     ///   - temporaryFolder: an existing directory on the file system to test on.
     ///   - seed: for cases that choose operations at random.
     ///   - damage: flips bits of a stored value. The default searches the files for the unencoded value.
-    ///   - worker: without it, cases that need a separate process are skipped.
+    ///   - worker: the program for cases that need a separate process. If `nil`, those cases are skipped.
     ///   - isLong: makes some cases take minutes instead of seconds.
     public init(
         _ factory: BackendFactory, options: [String: OptionValue] = [:], temporaryFolder: String = "/tmp",
@@ -66,7 +67,7 @@ public struct ConformanceSuite: Sendable {
         self.isLong = isLong
     }
 
-    /// Runs one case on a new store, and removes its directory afterwards.
+    /// Runs one case on a new store, and removes the store's directory afterwards.
     /// - Returns: `.passed`, or the reason that the case does not apply to this backend.
     /// - Throws: the backend's failure, with the name of the case.
     @discardableResult
@@ -106,8 +107,8 @@ public struct ConformanceSuite: Sendable {
         try StoreLocation.of(factory, options: options, in: temporaryFolder)
     }
 
-    /// Deletes a closed store that the suite has filled, which matters if its data is outside the directory. If that
-    /// fails, the next case finds a store that is not empty, and reports it.
+    /// Deletes a closed store that the suite has filled. This matters if the store's data is outside the directory. If
+    /// the deletion fails, the next case finds that the store is not empty, and reports that.
     package func deleteStore(in directory: String) {
         ConformanceWorker.awaitStarts()
         try? factory.open(BackendContext(path: directory, partitions: Self.partitions, options: options)).destroy()
@@ -131,13 +132,13 @@ public struct ConformanceCase: Sendable, CustomStringConvertible {
     public enum Need: Hashable, Sendable {
         /// No prerequisites: every backend must pass.
         case nothing
-        /// `capabilities.durable`.
+        /// Requires `capabilities.durable`.
         case durability
-        /// `capabilities.durable`, and values that can be found in the files.
+        /// Requires `capabilities.durable`, and values that can be found in the backend's files.
         case damage
-        /// `capabilities.durable`, and the suite's worker.
+        /// Requires `capabilities.durable` and the suite's `worker`.
         case worker
-        /// `capabilities.durable`, and the suite's `isLong`.
+        /// Requires `capabilities.durable` and the suite's `isLong`.
         case time
     }
 
@@ -147,7 +148,7 @@ public struct ConformanceCase: Sendable, CustomStringConvertible {
     /// Throws a `ConformanceFailure` if the store violates the requirement.
     public let body: @Sendable (ConformanceStore) throws -> Void
 
-    /// Creates a custom case, which `ConformanceSuite.run` runs like those of the suite.
+    /// Creates a custom case, which `ConformanceSuite.run` runs like the built-in cases.
     public init(
         _ name: String, needs need: Need = .nothing, body: @escaping @Sendable (ConformanceStore) throws -> Void
     ) {
@@ -176,7 +177,7 @@ public enum ConformanceOutcome: Hashable, Sendable {
     case skipped(String)
 }
 
-/// Thrown by a running case that finds that it cannot test this backend in this environment.
+/// Thrown by a running case that cannot test this backend in this environment.
 public struct ConformanceSkip: Error, Hashable, Sendable {
     /// A human-readable explanation.
     public let reason: String
@@ -186,13 +187,13 @@ public struct ConformanceSkip: Error, Hashable, Sendable {
 
 /// Counts the work that a case has done.
 public struct ConformanceFigures: Hashable, Sendable {
-    /// The simulated disk states after a power cut that were opened and checked.
+    /// The number of simulated disk states after a power cut that were opened and checked.
     public var crashStates = 0
-    /// The system calls into which a fault was injected.
+    /// The number of system calls into which a fault was injected.
     public var faults = 0
-    /// The operations that random scripts performed.
+    /// The number of operations that random scripts performed.
     public var operations = 0
-    /// The files that were corrupted and then read.
+    /// The number of files that were corrupted and then read.
     public var damages = 0
 
     public init() {}

@@ -1,6 +1,6 @@
 package import KVProtocols
 
-/// Where a backend keeps its data. Released backends do not declare this, so it is determined by experiment.
+/// Where a backend keeps its data. Released backends do not declare the location, so it is determined by experiment.
 package enum StoreLocation: Sendable {
     case directory
     /// Elsewhere, such as on a database server.
@@ -8,8 +8,8 @@ package enum StoreLocation: Sendable {
 
     private static let marker: String = "location_test"
 
-    /// Copies the directory of a new store, writes to the original, and checks whether the write is visible through the
-    /// copy.
+    /// Determines the location: copies the directory of a new store, writes to the original, and checks whether the
+    /// write is visible through the copy.
     /// - Returns: `nil` if the backend fails in another way, which the caller will detect when it uses the backend.
     /// - Throws: if the options refer to a store that cannot be deleted, or that is not empty. A non-empty store is
     ///   left unchanged.
@@ -30,6 +30,7 @@ package enum StoreLocation: Sendable {
         }
     }
 
+    /// Checks that the backend keeps its data in its directory, where a benchmark can measure it.
     /// - Throws: the errors of `of`, and an error if the data is outside the directory.
     package static func requireMeasurable(
         _ factory: BackendFactory, options: [String: OptionValue], in parent: String

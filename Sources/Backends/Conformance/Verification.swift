@@ -7,7 +7,7 @@ public struct ConformanceVerification: Sendable {
     /// The result of one case.
     public struct Result: Sendable {
         public let name: String
-        /// `nil` if the case failed.
+        /// The outcome; `nil` if the case failed.
         public let outcome: ConformanceOutcome?
         /// The failure message; empty if the case did not fail.
         public let failure: String
@@ -24,7 +24,7 @@ public struct ConformanceVerification: Sendable {
             self.duration = duration
         }
 
-        /// One line, or more for a failure.
+        /// The result as text: one line, or more for a failure.
         public var text: String {
             let milliseconds =
                 duration.components.seconds * 1000 + duration.components.attoseconds / 1_000_000_000_000_000
@@ -99,7 +99,7 @@ public struct ConformanceVerification: Sendable {
 }
 
 extension ConformanceSuite {
-    /// The case that shows whether acknowledged writes are synced.
+    /// The case that tests whether acknowledged writes are synced.
     package static var powerCutCase: ConformanceCase { crashCases[0] }
 }
 

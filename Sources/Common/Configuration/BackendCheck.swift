@@ -12,8 +12,8 @@ package struct BackendCheck {
 
     /// Loads a configuration as `ClusterConfiguration.load` does, and checks every backend. This loads the libraries of
     /// plugins.
-    /// - Parameter isLocal: whether a process with this advertised address runs on this machine. A backend that is
-    ///   unavailable here is an error for such a process, and a warning for any other.
+    /// - Parameter isLocal: whether the process with this advertised address runs on this machine. A backend that is
+    ///   unavailable on this machine is an error for a local process, and a warning for a remote one.
     /// - Throws: all errors, with their locations.
     package static func load(
         text: String, source: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory],

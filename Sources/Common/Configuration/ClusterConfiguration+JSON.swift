@@ -5,7 +5,7 @@ extension ClusterConfiguration {
     /// Loading this text produces an equal configuration.
     public var json: String { json(hidingSecretsOf: []) }
 
-    /// `json` for printing, without the secret options of these backends. This loads the libraries of plugins.
+    /// Like `json`, but masks the secret options of these backends, for printing. This loads the libraries of plugins.
     package func json(hidingSecretsOf backends: [BackendFactory]) -> String {
         JSONNode.Value.members([
             ("cluster", cluster),
@@ -18,7 +18,8 @@ extension ClusterConfiguration {
 
     func cluster(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
-        // Joining nodes inherit this object, and older releases reject keys that they do not know.
+        // Omit newer settings that have their defaults: joining nodes inherit this object, and older releases reject
+        // unknown keys.
         let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
         return .members(
@@ -137,7 +138,7 @@ extension LimitsConfiguration {
             ("keep_alive_ms", .milliseconds(keepAlive)),
             ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
-        // Releases before 0.5.0 reject the default as too large.
+        // Omit the default, because releases before 0.5.0 reject it as too large.
         if maxStreams != Self.standardStreams { members.append(("max_streams", .whole(maxStreams))) }
         if let memoryBytes { members.append(("memory_bytes", .whole(memoryBytes))) }
         return .members(members)

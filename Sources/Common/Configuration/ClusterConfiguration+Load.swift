@@ -16,6 +16,7 @@ extension ClusterConfiguration {
         try load(text: text, source: source, overrides: overrides, knownBackends: knownBackends) { _ in [] }
     }
 
+    /// Implements the public `load`.
     /// - Parameter furtherProblems: an additional check, whose problems are reported together with all other problems.
     static func load(
         text: String, source: String, overrides: Overrides, knownBackends: [BackendFactory],

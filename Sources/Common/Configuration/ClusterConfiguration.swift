@@ -4,16 +4,17 @@ public import KVProtocols
 /// values are in range and consistent with each other. Each process selects its section by name. Immutable; created by
 /// `load`.
 public struct ClusterConfiguration: Hashable, Sendable {
-    /// 1 to 63 characters of `a-z0-9-`.
+    /// The cluster's name: 1 to 63 characters of `a-z0-9-`.
     public let name: String
     /// The number of partitions: a power of two from 1 to 16384, fixed when the cluster is created. Defaults to 64.
     public let partitions: Int
-    /// Defaults to three replicas with majority quorums. A smaller cluster has fewer replicas until more nodes join.
+    /// The replication policy. Defaults to three replicas with majority quorums. A smaller cluster has fewer replicas
+    /// until more nodes join.
     public let policy: ReplicationPolicy
     /// The interval between a node's heartbeats to the controller. Defaults to 500 ms.
     public let heartbeat: Duration
-    /// The time without a heartbeat after which a node is considered down. More than twice `heartbeat`; defaults to 3
-    /// s.
+    /// The time without a heartbeat after which a node is considered down. It must be more than twice `heartbeat`.
+    /// Defaults to 3 s.
     public let failAfter: Duration
     /// The downtime after which a node's replicas are rebuilt on other nodes. Defaults to 5 s.
     public let replaceAfter: Duration
@@ -23,11 +24,11 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// Whether servers may listen on addresses that other machines can reach, without TLS or authentication.
     public let allowInsecureNetwork: Bool
     /// The directory with the certificates and tokens that `kv security init` creates. A relative path is relative to
-    /// the working directory of the process. Setting it enables TLS between processes and with clients, and requires
-    /// clients to present a token. `nil` disables both.
+    /// the working directory of the process. Setting this enables TLS between processes and with clients, and requires
+    /// clients to present a token. `nil` disables both TLS and tokens.
     public let securityDirectory: String?
     /// Whether nodes may use a backend whose `capabilities.durable` is `false`. Such a backend loses acknowledged
-    /// writes when enough processes exit. Code that opens a backend must check this.
+    /// writes when enough processes exit. Code that opens a backend must check this setting.
     public let allowVolatileStorage: Bool
     /// Whether a second replica confirms a key's version before a read or a condition relies on it.
     public let verifyReads: Bool
@@ -52,7 +53,8 @@ public struct ClusterConfiguration: Hashable, Sendable {
         return hosts + addresses.map(\.host) + urls.compactMap(NetworkAddress.host(ofURL:))
     }
 
-    /// Where nodes look for the controller: the separate process first, then the control ports. Never empty.
+    /// The addresses at which nodes look for the controller: the separate process first, then the control ports. Never
+    /// empty.
     public var controlAddresses: [NetworkAddress] {
         ([controller?.advertise] + nodes.map(\.control?.advertise)).compactMap { $0 }
     }
@@ -60,7 +62,7 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// The public URL of each of `controlAddresses`.
     public var consoleURLs: [String] { ([controller?.publicURL] + nodes.map(\.control?.publicURL)).compactMap { $0 } }
 
-    /// O(nodes).
+    /// Returns the node with this name, if any. O(nodes).
     public func node(named name: String) -> NodeConfiguration? { nodes.first { $0.name == name } }
 }
 
@@ -89,9 +91,10 @@ public struct ControlPortConfiguration: Hashable, Sendable {
 /// A port on which a node serves one database to Redis clients.
 public struct RedisConfiguration: Hashable, Sendable {
     public let listen: NetworkAddress
-    /// The address for clients, which Sentinel replies contain. Defaults to `listen`.
+    /// The address at which clients reach this port, as reported in Sentinel replies. Defaults to `listen`.
     public let advertise: NetworkAddress
-    /// 1 to 32 characters of `a-z0-9_-`. Listeners with the same name serve the same data. Defaults to `redis`.
+    /// The database's name: 1 to 32 characters of `a-z0-9_-`. Listeners with the same name serve the same data.
+    /// Defaults to `redis`.
     public let database: String
     /// How long a command waits for its outcome. Defaults to 1.5 s.
     public let timeout: Duration
@@ -99,7 +102,7 @@ public struct RedisConfiguration: Hashable, Sendable {
 
 /// The configuration of one node.
 public struct NodeConfiguration: Hashable, Sendable {
-    /// 1 to 63 characters of `a-z0-9-`.
+    /// The node's name: 1 to 63 characters of `a-z0-9-`.
     public let name: String
     /// The address on which the node's HTTP server listens.
     public let listen: NetworkAddress
@@ -111,7 +114,7 @@ public struct NodeConfiguration: Hashable, Sendable {
     public let peerAdvertise: NetworkAddress
     /// The URL for browsers and clients, without a trailing slash. Defaults to `http://` followed by `advertise`.
     public let publicURL: String
-    /// `nil` for a node that cannot host the controller.
+    /// The control port; `nil` for a node that cannot host the controller.
     public let control: ControlPortConfiguration?
     /// At most 16 Redis listeners; none by default.
     public let redis: [RedisConfiguration]
@@ -155,10 +158,10 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The maximum size of a value that a client may write, in bytes. Defaults to 1 MiB; at most 64 MiB.
     public let maxValueBytes: Int
     /// The maximum size of a request body, in bytes. It is large enough for a value of `maxValueBytes` as base64 in
-    /// JSON. Defaults to twice `maxValueBytes` plus 1 MiB.
+    /// JSON. Defaults to 2 × `maxValueBytes` + 1 MiB.
     public let maxBodyBytes: Int
-    /// The size of the overlay (write buffer), in bytes of unflushed records. Writers wait while it is exceeded.
-    /// Defaults to 64 MiB.
+    /// The size limit of the overlay (write buffer), in bytes of unflushed records. Writers wait while the limit is
+    /// exceeded. Defaults to 64 MiB.
     public let overlayBytes: Int
     /// The size of one preallocated journal file. Defaults to 16 MiB.
     public let journalSegmentBytes: Int
@@ -177,13 +180,13 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// 4,096 is lowered to fit the machine.
     public let maxStreams: Int
     static let standardStreams: Int = 32_768
-    /// The idle timeout of connections, which must exceed that of proxies and clients. Defaults to 120 s.
+    /// The idle timeout of connections, which must exceed the idle timeouts of proxies and clients. Defaults to 120 s.
     public let keepAlive: Duration
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. If `nil`, which is the
     /// default, the node derives it from the machine's memory.
     public let memoryBytes: Int?
     /// The maximum size of a value that a Redis client may write, in bytes; at most 8 MiB. Defaults to `maxValueBytes`
-    /// if that is configured, and otherwise to 8 MiB.
+    /// if that setting is configured, and otherwise to 8 MiB.
     public let maxRedisValueBytes: Int
     /// How long the Redis scripts of one command or transaction may run in the partitions that this node leads.
     /// Defaults to 5 s.
@@ -194,7 +197,7 @@ public struct LimitsConfiguration: Hashable, Sendable {
 public struct LogConfiguration: Hashable, Sendable {
     /// The lowest level that is logged. Defaults to `notice`.
     public let level: Level
-    /// Defaults to `text`.
+    /// The format of log lines. Defaults to `text`.
     public let format: Format
 
     public enum Level: String, Hashable, Sendable, CaseIterable {

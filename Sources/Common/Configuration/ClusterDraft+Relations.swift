@@ -48,8 +48,8 @@ extension ClusterDraft {
         }
     }
 
-    /// Advertised addresses must be unique in the whole cluster. Listening addresses must be unique on each machine.
-    /// Processes that advertise the same host are assumed to share a machine.
+    /// Checks that advertised addresses are unique in the whole cluster, and that listening addresses are unique on
+    /// each machine. Processes that advertise the same host are assumed to share a machine.
     private func checkAddresses(_ problems: inout ProblemLog) {
         var seen: [Located<NetworkAddress>] = []
         for address in advertised {
@@ -65,7 +65,8 @@ extension ClusterDraft {
                 $0.machine == listener.machine && $0.address.value.collides(with: listener.address.value)
             }
             taken.append(listener)
-            // If the advertised addresses collide too, as they do by default, the loop above has reported it.
+            // If the advertised addresses collide too, as they do by default, the loop above has reported the
+            // collision.
             guard let first, !isReportedAsAdvertised(listener, first) else { continue }
             problems.report(
                 listener.address,
@@ -78,7 +79,7 @@ extension ClusterDraft {
         return left.collides(with: right)
     }
 
-    /// Processes that appear to share a machine must have data directories that are distinct and not nested.
+    /// Checks that processes that appear to share a machine have data directories that are distinct and not nested.
     private func checkDirectories(_ problems: inout ProblemLog) {
         var seen: [(path: Located<String>, parts: [Substring], machine: String)] = []
         for server in servers {
@@ -103,7 +104,7 @@ extension ClusterDraft {
 
     /// The components of a path, without `.` and repeated slashes, and with `..` resolved lexically where possible. An
     /// absolute path starts with an empty component. Symbolic links are not followed; the lock in the data directory
-    /// detects those conflicts.
+    /// detects conflicts that arise through links.
     private static func parts(of path: String) -> [Substring] {
         var parts: [Substring] = path.hasPrefix("/") ? [""] : []
         for part in path.split(separator: "/") where part != "." {

@@ -132,7 +132,8 @@ struct ClusterDraft {
     }
 
     /// Reads the replication policy. The default is three replicas, once there are enough nodes, with majority quorums.
-    /// If `replication` is present without `replicas`, that default is capped at the number of nodes in the file.
+    /// If `replication` is present without `replicas`, the default replica count is capped at the number of nodes in
+    /// the file.
     private mutating func readReplication(_ cluster: Fields, _ problems: inout ProblemLog) {
         let keys = ClusterDraft.replicationKeys
         guard let fields = cluster.object("replication", known: keys, &problems) else { return }

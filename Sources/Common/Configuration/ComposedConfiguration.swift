@@ -13,19 +13,21 @@ package struct ComposedConfiguration {
         root.set(["controller", "embedded"], to: JSONNode(value: .boolean(true), origin: root.origin))
     }
 
+    /// Sets a cluster setting.
     /// - Parameter path: the field names below `cluster`.
     package mutating func setCluster(_ path: [String], to value: OptionValue, source: String) {
         root.force(["cluster"] + path, to: JSONNode(value, source: source))
     }
 
-    /// Nodes are numbered from 0, without gaps.
+    /// Sets a node setting. Nodes are numbered from 0, without gaps.
     /// - Parameter path: the field names below the node. `redis` refers to the node's only Redis listener.
     package mutating func setNode(_ index: Int, _ path: [String], to value: OptionValue, source: String) {
         if index == nodes.count { nodes.append(JSONNode(value: .object([]), origin: .override(source))) }
         nodes[index].force(path, to: JSONNode(value, source: source))
     }
 
-    /// Converts strings to numbers and Booleans where a setting needs one, because the environment has only text.
+    /// Converts strings to numbers and Booleans where a setting requires that type, because environment variables hold
+    /// only text.
     package mutating func parseText(knownBackends: [BackendFactory]) {
         var log = ProblemLog()
         _ = ClusterDraft(tree, factories: knownBackends, &log)
@@ -36,6 +38,7 @@ package struct ComposedConfiguration {
     /// The configuration as the text of a JSON file.
     package var text: String { tree.value.printed() + "\n" }
 
+    /// Validates the configuration and returns it.
     /// - Throws: every problem, as `ClusterConfiguration.load` does.
     package func load(knownBackends: [BackendFactory]) throws(ConfigurationProblems) -> ClusterConfiguration {
         try ClusterConfiguration.check(tree, source: "the configuration", knownBackends: knownBackends)

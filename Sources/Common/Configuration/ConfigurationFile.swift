@@ -24,7 +24,8 @@ extension ClusterConfiguration {
         var message: String
     }
 
-    /// Stops reading once the file exceeds the limit of `JSONReader`, which then rejects the text as too large.
+    /// Reads the file as UTF-8. Stops once the file exceeds the limit of `JSONReader`, which then rejects the text as
+    /// too large.
     private static func readText(_ path: String) throws(FileReadError) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileReadError(message: "cannot open the file: \(systemMessage(errno))") }

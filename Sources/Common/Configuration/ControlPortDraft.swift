@@ -6,6 +6,7 @@ struct ControlPortDraft {
 
     static let keys = ["control_listen", "control_advertise", "control_url"]
 
+    /// Reads the control port's settings.
     /// - Parameter node: the node's advertised address, whose host replaces a wildcard.
     init(_ fields: Fields, node: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
         guard Self.keys.contains(where: { fields.node($0) != nil }) else { return }

@@ -22,7 +22,8 @@ struct Fields {
         self.origin = origin
     }
 
-    /// Reports unknown and duplicate names. Returns `nil` if `node` is not an object.
+    /// Collects the fields of `node`, and reports unknown and duplicate names. Returns `nil` if `node` is not an
+    /// object.
     init?(_ node: JSONNode, path: String, known: [String], log: inout ProblemLog) {
         self.init(absentAt: path, origin: node.origin)
         guard case .object(let list) = node.value else {

@@ -18,7 +18,7 @@ struct JSONReader {
     /// The last position computed. Positions are requested in ascending order, so each byte is counted once.
     private var position = (offset: 0, line: 1, column: 1)
 
-    /// O(length).
+    /// Parses a whole JSON text. O(length).
     static func read(_ text: String) throws(JSONParseError) -> JSONNode {
         try Array(text.utf8).withUnsafeBufferPointer { (bytes) throws(JSONParseError) -> JSONNode in
             var reader = JSONReader(UnsafeRawBufferPointer(bytes))

@@ -8,6 +8,7 @@ package struct JoinConfiguration {
     private let source: String
     private static let origin = Origin.override("--join")
 
+    /// Parses an existing configuration.
     /// - Parameter text: a template, or a joined node's file.
     package init(text: String, source: String) throws(ConfigurationProblems) {
         do throws(JSONParseError) { root = try JSONReader.read(text) } catch {
@@ -26,7 +27,7 @@ package struct JoinConfiguration {
         var template = JoinConfiguration(cluster: cluster.cluster(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
-        // Older releases reject keys that they do not know, so the newer ones are omitted where they are implied.
+        // Older releases reject unknown keys, so omit the newer keys where their values are implied.
         let standard: ValueLimits = .standard
         let value: Int = limits.map(\.maxValueBytes).max() ?? standard.ordinary
         let redisValue: Int = limits.map(\.maxRedisValueBytes).max() ?? standard.redis
@@ -71,7 +72,8 @@ package struct JoinConfiguration {
 
     package var nodeName: String? { if case .string(let name) = node.member("name")?.value { name } else { nil } }
 
-    /// In a template, the most common backend of the configured nodes; `nil` if an older release wrote the template.
+    /// The node's backend type. In a template, this is the most common backend of the configured nodes, or `nil` if an
+    /// older release wrote the template.
     package var backendType: String? {
         if case .string(let type) = node.member("backend")?.member("type")?.value { type } else { nil }
     }

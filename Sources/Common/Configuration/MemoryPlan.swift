@@ -5,7 +5,7 @@
 package struct MemoryPlan: Hashable, Sendable {
     /// The parts of a process that use memory.
     package struct Demand: Hashable, Sendable {
-        /// 0 for a separate controller.
+        /// The size limit of the overlay (write buffer); 0 for a separate controller.
         let overlayBytes: Int
         package let httpPorts: Int
         package let redisListeners: Int
@@ -13,7 +13,7 @@ package struct MemoryPlan: Hashable, Sendable {
 
         package static let controller = Demand(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
 
-        /// The write buffer accepts peers' records up to twice its limit.
+        /// The maximum size of the write buffer, which accepts peers' records up to twice its limit.
         var writeBufferBytes: Int { 2 * overlayBytes }
         var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytes }
         package var minimumBytes: Int { total(\.minimum) }
@@ -32,23 +32,27 @@ package struct MemoryPlan: Hashable, Sendable {
         static let requests = Pool(minimum: 16 << 20, standard: 512 << 20)
         static let responses = Pool(minimum: 16 << 20, standard: 256 << 20)
         static let backups = Pool(minimum: 16 << 20, standard: 512 << 20)
-        /// The minimum holds the largest transaction or the largest reply of one connection.
+        /// The buffers of a Redis listener. The minimum holds the largest transaction or the largest reply of one
+        /// connection.
         static let redisBuffers = Pool(minimum: 160 << 20, standard: 256 << 20)
     }
 
-    /// The working memory of one database's leader, which runs one request at a time, and the heap of its script.
+    /// The working memory of one Redis database's leader, which runs one request at a time, plus the heap of its
+    /// script.
     private static let redisWorkBytes = (256 + 64) << 20
 
     package let totalBytes: Int
-    /// For each HTTP port.
+    /// The memory for the requests of each HTTP port.
     package let requestBytes: Int
     package let responseBytes: Int
-    /// For each Redis listener.
+    /// The memory for the buffers of each Redis listener.
     package let redisBufferBytes: Int
     package let backupBytes: Int
 
+    /// Sizes the pools for `demand`.
     /// - Parameters:
-    ///   - configured: `memory_bytes`. The default leaves half of the machine to unbudgeted memory and the page cache.
+    ///   - configured: `memory_bytes`. The default leaves half of the machine's memory for unbudgeted use and the page
+    ///     cache.
     ///   - machineBytes: the container's limit or the physical memory; `nil` if unknown.
     package init(_ demand: Demand, configured: Int?, machineBytes: Int?) {
         let (minimum, standard) = (demand.minimumBytes, demand.standardBytes)

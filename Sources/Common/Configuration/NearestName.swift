@@ -1,6 +1,6 @@
 /// Returns the known name that was probably intended, or `nil` if none is similar. The edit distance counts insertions,
-/// deletions, substitutions and swaps of adjacent characters. It may be up to a third of the name's length, and one
-/// edit is always allowed. O(names × length²), with bounded lengths.
+/// deletions, substitutions and swaps of adjacent characters. The distance may be up to a third of the name's length,
+/// and one edit is always allowed. O(names × length²), with bounded lengths.
 package func nearestName(to name: String, among known: [String]) -> String? {
     let wanted = Array(name.lowercased().unicodeScalars.prefix(64))
     var best: (name: String, distance: Int)?

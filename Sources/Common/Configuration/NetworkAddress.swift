@@ -4,7 +4,7 @@ import Glibc
 public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
     /// A host name or an IP address, in lowercase and without brackets.
     public let host: String
-    /// 1 to 65535.
+    /// The port, from 1 to 65535.
     public let port: Int
 
     /// Parses `host:port`, or returns `nil` if the text has another form. Does not resolve names.
@@ -81,7 +81,8 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Underscores are allowed, because container runtimes allow them in service names.
+    /// Whether the byte may appear in a host name. Underscores are allowed, because container runtimes allow them in
+    /// service names.
     private static func isHostCharacter(_ byte: UInt8) -> Bool {
         UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
             || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")

@@ -70,7 +70,8 @@ extension NodeDraft {
 
     private static let mebibyte = 1 << 20
 
-    /// The default sizes are derived from `max_value_bytes`, so that raising that limit alone is enough.
+    /// Reads `limits`. The default sizes are derived from `max_value_bytes`, so that raising that limit alone is
+    /// enough.
     private static func limits(
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {
@@ -96,7 +97,8 @@ extension NodeDraft {
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         let script = fields.integer(
             "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.scriptMilliseconds, &problems)
-        // A configured `max_value_bytes` also applies to Redis, and a small write buffer must stay valid.
+        // By default, a configured `max_value_bytes` also applies to Redis, and the Redis limit shrinks to fit a small
+        // write buffer.
         let inherited: Int = fields.node("max_value_bytes") == nil ? .max : longest
         let redisValue = fields.integer(
             "max_redis_value_bytes", in: 1...ValueLimits.standard.redis,
@@ -108,7 +110,7 @@ extension NodeDraft {
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
 
         let isBigEnough = [
-            // Base64 encodes three bytes as four, and the surrounding JSON needs some more.
+            // Base64 encodes three bytes as four, and the surrounding JSON needs additional space.
             atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
             atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems)
                 && atLeast(

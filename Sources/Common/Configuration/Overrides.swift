@@ -77,7 +77,8 @@ public struct Overrides: Hashable, Sendable {
 
     package subscript(setting: Setting) -> String? { values[setting]?.text }
 
-    /// Every Service has a `_SERVICE_HOST` variable, which distinguishes its other variables from typos.
+    /// Whether Kubernetes set the variable for a Service. Every Service has a `_SERVICE_HOST` variable, which
+    /// distinguishes its other variables from typos.
     private static func isSetByKubernetes(_ variable: String, in environment: [String: String]) -> Bool {
         let words: [Substring] = variable.split(separator: "_", omittingEmptySubsequences: false)
         return words.indices.contains { index in
@@ -110,8 +111,8 @@ extension Overrides {
         }
     }
 
-    /// The index in `nodes` to which the node settings apply. Returns `nil` if no node is selected, and reports a
-    /// problem if the name is unknown or any node setting is overridden.
+    /// The index in `nodes` to which the node settings apply. Returns `nil` if no node is selected. In that case,
+    /// reports a problem if the given name is unknown or any node setting is overridden.
     private func nodeIndex(in root: JSONNode, _ problems: inout ProblemLog) -> Int? {
         guard case .array(let nodes) = root.member("nodes")?.value else { return nil }
         let names = nodes.map { node -> String? in
@@ -141,7 +142,8 @@ extension JSONNode {
         return true
     }
 
-    /// Creates the listener if the node has none. A `redis` that is not an array is left for validation to report.
+    /// Sets a field of the node's first Redis listener, and creates the listener if there is none. A `redis` that is
+    /// not an array is left for validation to report.
     mutating func setInFirstRedisListener(_ name: String, to node: JSONNode) {
         var list = member("redis") ?? JSONNode(value: .array([]), origin: node.origin)
         guard case .array(var listeners) = list.value else { return }

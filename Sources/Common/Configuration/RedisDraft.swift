@@ -7,7 +7,8 @@ struct RedisDraft {
 
     static let keys = ["listen", "advertise", "database", "timeout_ms"]
     static let maximumListeners = 16
-    /// The pages of collections are stored as values, so they must fit `max_value_bytes`.
+    /// The lowest value limit that a Redis listener supports. The pages of collections are stored as values, so they
+    /// must fit `max_value_bytes`.
     static let minimumValueBytes = 65_536
     static let scriptMilliseconds: Int = 5_000
 

@@ -54,7 +54,8 @@ struct ServerDraft {
     ) -> Located<NetworkAddress>? {
         guard fields.node(name) != nil else {
             guard let listen else { return nil }
-            // The result keeps the location of `listen`, because that is where the user corrects it.
+            // The result keeps the location of `listen`, because that is the setting that the user would have to
+            // correct.
             guard listen.value.isWildcard else { return listen }
             problems.report(
                 fields.path(of: name),
@@ -180,8 +181,8 @@ struct BackendDraft {
         return library
     }
 
-    /// Reports unknown option names only if the factory, and therefore its list of options, is known. A plugin's
-    /// options are checked when it is opened.
+    /// Reads the backend's options. Reports unknown option names only if the factory, and therefore its list of
+    /// options, is known. A plugin's options are checked when the plugin is opened.
     private static func options(
         _ fields: Fields, _ factory: BackendFactory?, _ problems: inout ProblemLog
     ) -> [String: OptionValue]? {

@@ -1,6 +1,6 @@
 /// One action that an operator can take, in `GET /health` and `/recover`. The entries are in order of preference.
 package struct AdviceDocument: Codable, Hashable, Sendable {
-    /// A precondition that the operator must verify, because the cluster cannot. `text` states it too.
+    /// A precondition that the operator must verify, because the cluster cannot. `text` also states the precondition.
     package struct Condition: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }

@@ -10,7 +10,7 @@ package struct BackendChangeDocument: Codable, Hashable, Sendable {
     }
 
     package var id: String
-    /// The backends' names, which are equal for a compaction.
+    /// The names of the source and target backends, which are equal for a compaction.
     package var from: String
     package var to: String
     package var state: State

@@ -47,9 +47,9 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let error: Severity = "error"
     }
 
-    /// Increases with each event, with gaps after a controller restart.
+    /// The event's ID. IDs increase, with gaps after a controller restart.
     package var id: UInt64
-    /// ISO 8601 in UTC with milliseconds, from the controller's wall clock.
+    /// The event's time on the controller's wall clock, as ISO 8601 in UTC with milliseconds.
     package var time: String
     package var kind: Kind
     package var severity: Severity
@@ -65,12 +65,12 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var partitions: Int?
     /// The duration of the finished activity in milliseconds, or the elapsed time in a progress event.
     package var durationMs: Int?
-    /// The number of keys compared and copied, as the leaders reported it. It is estimated for moves that started and
-    /// finished between two heartbeats.
+    /// The number of keys compared and copied, as reported by the leaders. The number is estimated for moves that
+    /// started and finished between two heartbeats.
     package var keys: UInt64?
-    /// The estimated size of those keys on the leaders' disks.
+    /// The estimated size of the compared and copied keys on the leaders' disks.
     package var bytes: UInt64?
-    /// Present in events of the kind `audit`.
+    /// The audited action. Present in events of the kind `audit`.
     package var audit: Audit?
 
     package init(
@@ -93,7 +93,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     /// The details of an audited action. `AuditRecord` describes the fields.
     package struct Audit: Hashable, Sendable, Codable {
         package var id: String
-        /// ISO 8601, from the clock of the process that performed the action.
+        /// The action's time in ISO 8601, from the clock of the process that performed the action.
         package var time: String
         package var action: String
         package var target: String?

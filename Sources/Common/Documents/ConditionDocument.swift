@@ -1,6 +1,6 @@
 /// A partial failure of a running node, in `GET /health` and `GET /readyz`.
 package struct ConditionDocument: Codable, Hashable, Sendable {
-    /// Stable across releases; later releases may add codes.
+    /// The kind of condition. Codes are stable across releases, but later releases may add codes.
     package var code: String
     package var node: String
     package var message: String

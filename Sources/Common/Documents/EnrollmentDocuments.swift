@@ -35,7 +35,8 @@ package struct TokensDocument: Codable, Hashable, Sendable {
         package var rights: String
         /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String
-        /// Distinguishes tokens with the same name: the first 16 hexadecimal digits of the SHA-256 hash. Since 0.4.0.
+        /// The first 16 hexadecimal digits of the token's SHA-256 hash, which distinguish tokens with the same name.
+        /// Since 0.4.0.
         package var id: String?
 
         package init(name: String, rights: String, prefix: String, id: String? = nil) {

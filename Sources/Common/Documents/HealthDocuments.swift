@@ -36,10 +36,11 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var reasonNodes: [String?]?
     /// Remarks for operators about conditions that do not affect service. Level 5 releases do not send it.
     package var notes: [String]?
-    /// Absent when there is nothing to do, and in releases before 0.5.0.
+    /// Actions that the operator can take. Absent when there is nothing to do, and in releases before 0.5.0.
     package var advice: [AdviceDocument]?
     package var cluster: String
-    /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
+    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map, and in older
+    /// releases.
     package var clusterID: String?
     package var mapEpoch: UInt64
     package var nodes: Nodes
@@ -53,18 +54,20 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var recoveryNeeded: Bool?
     /// The node that runs the embedded controller. Absent with a separate controller, and while none is active.
     package var active: String?
-    /// The nodes that replicate the embedded controller's state. It needs a majority of them.
+    /// The nodes that replicate the embedded controller's state. The controller needs a majority of them.
     package var controllerNodes: [String]?
-    /// Set while that state is moving to other nodes, or is about to. It then still needs its previous replicas.
+    /// Set while the controller's state is moving to other nodes, or is about to move. During that time, the controller
+    /// still needs its previous replicas.
     package var controllerMoving: Bool?
-    /// Absent when there are none.
+    /// The partial failures of running nodes; absent when there are none.
     package var conditions: [ConditionDocument]?
-    /// This field and the next two are absent without a cluster map, and in older releases.
+    /// The replication policy. This field, `unavailable` and `redundancy` are absent without a cluster map, and in
+    /// older releases.
     package var policy: PolicyDocument?
     package var unavailable: UnavailableDocument?
-    /// The minimum of each value across all partitions.
+    /// The redundancy of the cluster. Each value is the minimum across all partitions.
     package var redundancy: RedundancyDocument?
-    /// Absent if there is enough space.
+    /// The disk space shortage that blocks moves; absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
 
     package init(
@@ -106,7 +109,8 @@ package struct PartitionCountsDocument: Codable, Hashable, Sendable {
     package var moving = 0
     package var underReplicated = 0
     package var leaderless = 0
-    /// Partitions that should move but have not begun to. They are counted under their current state as well.
+    /// The number of partitions that should move but have not started. They are counted under their current state as
+    /// well.
     package var waiting = 0
 
     package init() {}
@@ -151,7 +155,8 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// The node's ID; `nil` (null) while it is not a member.
     @OrNull package var id: UInt32?
     package var cluster: String
-    /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
+    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map, and in older
+    /// releases.
     package var clusterID: String?
     /// The controller's base URL for clients. Absent in older releases.
     package var controller: String?
@@ -164,7 +169,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var keys: UInt64
     package var bytesOnDisk: UInt64
     package var bytesFree: UInt64
-    /// Absent when there are none.
+    /// The node's partial failures; absent when there are none.
     package var conditions: [ConditionDocument]?
 
     /// - Parameter isReady: whether the node can serve.
@@ -230,10 +235,10 @@ package struct GrantDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// `GET /livez` and `GET /readyz`: `alive` and `ready`.
+/// `GET /livez` and `GET /readyz`, whose `status` is `alive` and `ready` respectively.
 package struct StatusDocument: Codable, Hashable, Sendable {
     package var status: String
-    /// Absent when there are none.
+    /// The node's partial failures; absent when there are none.
     package var conditions: [ConditionDocument]?
 
     package init(status: String) { self.status = status }

@@ -55,7 +55,7 @@ package struct DrainPlanDocument: Codable, Hashable, Sendable {
     package var short: [String]
     /// The reason that a drain would be rejected; absent if it would be accepted.
     package var reason: String?
-    /// Absent if there is enough space.
+    /// The disk space shortage that would block the drain; absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
 
     package init(partitions: Int, bytes: UInt64, nodes: [Node], short: [String], reason: String?) {

@@ -4,12 +4,12 @@
 /// reports.
 package struct EntryDocument: Codable, Hashable, Sendable {
     package var key: String
-    /// Absent when values were not requested, and for a deleted key.
+    /// The value. Absent when values were not requested, and for a deleted key.
     package var value: String?
     /// `base64` if the value is not valid UTF-8; otherwise absent.
     package var encoding: String?
     package var version: String
-    /// In milliseconds since 1970; absent when the value doesn't expire.
+    /// The expiry time in milliseconds since 1970; absent if the value does not expire.
     package var expiresAt: UInt64?
     /// The size of the whole value in bytes. Present only in listings that include values.
     package var size: Int?
@@ -39,7 +39,7 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
     /// The number of replicas that had the write on disk, and the number that was required.
     package var acks: Int
     package var required: Int
-    /// Present only if the client requested it.
+    /// A trace of the write. Present only if the client requested it.
     package var path: Path?
 
     /// A trace of the write through the replicas of its partition.
@@ -59,7 +59,8 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
 
     package struct Member: Codable, Hashable, Sendable {
         package var node: String
-        /// `nil` (null) if the member had not stored the write yet.
+        /// The time until the member had the write on disk, in milliseconds; `nil` (null) if the member had not stored
+        /// the write yet.
         @OrNull package var onDiskMs: Double?
 
         private enum CodingKeys: String, CodingKey {
@@ -124,7 +125,7 @@ package struct BatchDocument: Codable, Hashable, Sendable {
 
 /// The response to `POST /batch`: the result of each operation, in the same order.
 package struct BatchResultsDocument: Codable, Hashable, Sendable {
-    /// Has the fields of an entry, a write result or an error, depending on `status`.
+    /// The result of one operation. It has the fields of an entry, a write result or an error, depending on `status`.
     package struct Result: Codable, Hashable, Sendable {
         package var op: String
         package var key: String

@@ -7,7 +7,7 @@ package struct MapDocument: Codable, Hashable, Sendable {
         package var peerAddress: String
         package var zone: String
         package var draining: Bool
-        /// Set if the configuration gives clients a URL other than `address`.
+        /// The URL for clients, if the configuration specifies a URL other than `address`.
         package var publicURL: String?
 
         package init(
@@ -34,7 +34,7 @@ package struct MapDocument: Codable, Hashable, Sendable {
         package var partition: Int
         package var epoch: UInt64
         package var members: [String]
-        /// The previous members while a move is in progress; `nil` (null) without one.
+        /// The previous members while a move is in progress; otherwise `nil` (null).
         @OrNull package var previous: [String]?
         /// `nil` (null) while the partition has no leader.
         @OrNull package var leader: String?

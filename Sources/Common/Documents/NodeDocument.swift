@@ -17,7 +17,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         package static let down: State = "down"
         package static let suspect: State = "suspect"
         /// The node is up but limited, for example by a full or hung disk. It keeps its replicas but receives no new
-        /// ones.
+        /// replicas.
         package static let degraded: State = "degraded"
         /// The node is configured, but has never sent a heartbeat.
         package static let waiting: State = "waiting"
@@ -43,7 +43,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var drained: Bool?
     /// `true` if the node will be removed after its drain; otherwise absent.
     package var removing: Bool?
-    /// The node's `host:port` for clients. `peerAddress` is the one for other nodes.
+    /// The node's `host:port` for clients. Other nodes use `peerAddress`.
     package var address = ""
     package var peerAddress = ""
     package var zone = ""
@@ -62,7 +62,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var bytesReusable: UInt64?
     /// The space that the journal and the reserves use, in addition to `bytesOnDisk`. Absent for older nodes.
     package var bytesReserved: UInt64?
-    /// Absent for older nodes, for nodes that are down, and in the first seconds after a start.
+    /// The node's recent storage latencies. Absent for older nodes, for nodes that are down, and in the first seconds
+    /// after a start.
     package var storageLatency: LatencyDocument?
     /// The number of changed keys that are still only in the journal. The backend's statistics do not include them.
     package var unflushed: UInt64?
@@ -71,15 +72,16 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var replicas = 0
     /// The number of partitions that the node leads.
     package var leading = 0
-    /// `nil` (null) when no heartbeat has arrived since the controller started.
+    /// The time since the node's last heartbeat; `nil` (null) if no heartbeat has arrived since the controller started.
     @OrNull package var lastHeartbeatMsAgo: Int?
-    /// In hexadecimal digits.
+    /// The random ID of the node's data directory, in hexadecimal.
     package var incarnation = "0"
     package var boot: UInt64 = 0
     package var version = ""
     /// The partitions of which the node has a replica; absent in `GET /nodes`.
     package var partitions: [Int]?
-    /// Counters since the node started; absent until it detects corruption.
+    /// The number of quarantines since the node started. This counter and `verificationMismatches` are absent until the
+    /// node detects corruption.
     package var quarantines: UInt64?
     package var verificationMismatches: UInt64?
 

@@ -39,10 +39,10 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package var nodes: Int
     /// The number of partitions that do not match the policy yet, or are moving.
     package var partitionsLeft: Int
-    /// The reason that a policy change is pending; absent if none is.
+    /// The reason that a policy change is pending; absent if no change is pending.
     package var pending: String?
-    /// Present if the configuration specifies a different policy. Explains why that policy is not applied, and gives
-    /// the command that applies it.
+    /// Explains why the configuration's policy is not applied, and gives the command that applies it. Present if the
+    /// configuration specifies a different policy.
     package var unapplied: String?
 
     package init(
@@ -95,8 +95,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             package init(rawValue: String) { self.rawValue = rawValue }
 
             package static let responded: State = "answered"
-            /// The node's data directory was restored from an older copy. It resyncs the partitions for which other
-            /// replicas have all the data.
+            /// The node's data directory was restored from an older copy. The node resyncs the partitions for which
+            /// other replicas have all the data.
             package static let putBack: State = "put_back"
             package static let silent: State = "silent"
             /// The node claims to have data, but is not known to be a member. The operator must include or exclude it.
@@ -142,7 +142,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var withoutQuorum: [Int]?
     /// Nodes that must be stopped, because they could still serve these partitions or run a controller.
     package var mustBeOff: [String]
-    /// Identifies the losses and the nodes to stop, so that a request can be limited to this plan. Since 0.5.0.
+    /// An ID derived from the data losses and the nodes to stop, so that a request can be limited to this plan. Since
+    /// 0.5.0.
     package var plan: String?
     /// The nodes that know that an earlier recovery has dropped them. Absent if empty.
     package var leftBehind: [String]?
@@ -151,8 +152,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var assumption: String?
     package var advice: [AdviceDocument]?
 
-    /// `mustBeOff` as text. If a process is responding under one of the names, the text refers to the earlier process,
-    /// which uses that node's previous data directory.
+    /// `mustBeOff` as text. If a process is responding under one of these names, the text refers to the node's earlier
+    /// process, which uses the node's previous data directory.
     package var processesToStop: String {
         mustBeOff.map { name in
             let isRunning: Bool = nodes.contains {

@@ -17,8 +17,8 @@ package struct OrNull<Value: Codable & Hashable & Sendable>: Codable, Hashable, 
 }
 
 extension KeyedDecodingContainer {
-    /// Decodes a missing field as `null`. The compiler's synthesized code calls this overload instead of the general
-    /// one.
+    /// Decodes a missing field as `null`. The compiler's synthesized code calls this overload instead of the generic
+    /// `decode`.
     package func decode<Value>(_ type: OrNull<Value>.Type, forKey key: Key) throws -> OrNull<Value> {
         try decodeIfPresent(type, forKey: key) ?? OrNull(wrappedValue: nil)
     }

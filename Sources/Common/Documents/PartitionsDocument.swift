@@ -16,7 +16,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var partition: Int
         package var epoch: UInt64
         package var members: [String]
-        /// The previous members while a move is in progress; `nil` (null) without one.
+        /// The previous members while a move is in progress; otherwise `nil` (null).
         @OrNull package var previous: [String]?
         /// `nil` (null) while the partition has no leader.
         @OrNull package var leader: String?
@@ -27,13 +27,14 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         /// Nodes whose replica is corrupt; they are also in `lagging`. Absent when there are none.
         package var quarantined: [String]?
         package var state: State
-        /// Absent unless the leader is comparing or copying keys.
+        /// The leader's progress; absent unless the leader is comparing or copying keys.
         package var progress: Progress?
         /// The number of members that must store a write. This and `readQuorum` are absent if both are majorities.
         package var writeQuorum: Int?
-        /// The number of members that must respond for a read, and also for a write.
+        /// The number of members that must respond to a read. A write needs as many responses.
         package var readQuorum: Int?
-        /// Whether reads succeed; `writes` is the same for writes. Older releases omit both, and `redundancy`.
+        /// Whether reads succeed; `writes` is the same for writes. Older releases omit `reads`, `writes` and
+        /// `redundancy`.
         package var reads: Bool?
         package var writes: Bool?
         package var redundancy: RedundancyDocument?
@@ -99,7 +100,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var keys: UInt64
         package var bytes: UInt64
         package var runningMs: Int
-        /// Estimated from the progress so far; absent at the beginning.
+        /// The time remaining, estimated from the progress so far; absent at the beginning.
         package var msLeft: Int?
 
         package init(
@@ -125,7 +126,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
     }
 
     package var summary: PartitionCountsDocument
-    /// Oldest first.
+    /// The groups of moves in progress, oldest first.
     package var work: [Work]
     /// Partitions with problems come first, then the rest by number.
     package var partitions: [Partition]

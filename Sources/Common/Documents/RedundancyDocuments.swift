@@ -3,9 +3,9 @@
 package struct RedundancyDocument: Codable, Hashable, Sendable {
     /// The number of working replicas that are not known to lack a record.
     package var copies: Int
-    /// The number of additional node failures, of any nodes, that reads and writes would survive.
+    /// The number of additional node failures that reads and writes would survive, regardless of which nodes fail.
     package var nodeFailures: Int
-    /// The same for zones. Absent unless the nodes are in several.
+    /// Like `nodeFailures`, for zones. Absent unless the nodes are in several zones.
     package var zoneFailures: Int?
 
     package init(copies: Int, nodeFailures: Int, zoneFailures: Int?) {
@@ -32,7 +32,7 @@ package struct UnavailableDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The partitions that cannot get another replica, and the nodes that lack the disk space for one.
+/// The partitions that cannot get another replica, and the nodes that lack the disk space for such a replica.
 package struct ShortageDocument: Codable, Hashable, Sendable {
     package var partitions: [Int]
     package var nodes: [String]
@@ -45,16 +45,16 @@ package struct ShortageDocument: Codable, Hashable, Sendable {
 
 /// `GET /policy/plan`: the effect of changing the policy now.
 package struct PolicyPlanDocument: Codable, Hashable, Sendable {
-    /// After the change, with all nodes up.
+    /// The redundancy after the change, with all nodes up.
     package var redundancy: RedundancyDocument
-    /// The partitions whose replicas or quorums change.
+    /// The number of partitions whose replicas or quorums change.
     package var partitions: Int = 0
-    /// The replicas that are created and deleted.
+    /// The numbers of replicas that are created and deleted.
     package var added: Int = 0
     package var removed: Int = 0
     /// The estimated size of the added replicas.
     package var bytes: UInt64 = 0
-    /// Absent if there is enough space.
+    /// The disk space shortage that would block the change; absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
 
     package init(redundancy: RedundancyDocument) { self.redundancy = redundancy }

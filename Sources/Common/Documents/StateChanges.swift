@@ -10,9 +10,8 @@ package struct StateChanges: Codable, Hashable, Sendable {
     /// All groups of moves in progress, not only those that changed.
     package var work: [PartitionsDocument.Work]?
 
-    /// - Parameters:
-    ///   - old: the previous state. Like `new`, it must be the result of `withoutTimes`.
-    ///   - whole: the same state as `new`, including its times.
+    /// Computes the differences between two states. `old` and `new` must both be results of `withoutTimes`. `whole` is
+    /// the same state as `new`, including its times.
     package init(from old: StateDocument, to new: StateDocument, withTimes whole: StateDocument) {
         if old.health != new.health { health = whole.health }
         if old.work != new.work { work = whole.work }

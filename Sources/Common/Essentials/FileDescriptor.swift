@@ -12,7 +12,8 @@ package final class FileDescriptor {
         guard descriptor >= 0 else { throw POSIXError.last }
     }
 
-    /// Creates a file that only its owner can read. It is unlinked immediately, so that it disappears with the process.
+    /// Creates a temporary file that only its owner can read. The file is unlinked immediately, so that it disappears
+    /// with the process.
     package init(temporaryIn directory: String) throws {
         var path = Array("\(directory)/.kv-temporary-XXXXXX".utf8CString)
         descriptor = mkstemp(&path)
@@ -21,7 +22,7 @@ package final class FileDescriptor {
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
-    /// Returns fewer than `limit` bytes only at the end of the file.
+    /// Reads `limit` bytes, or fewer only at the end of the file.
     package func read(upTo limit: Int) throws -> [UInt8] {
         try [UInt8](unsafeUninitializedCapacity: limit) { buffer, filled in
             while filled < limit, let start = buffer.baseAddress {

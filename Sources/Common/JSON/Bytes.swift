@@ -1,16 +1,16 @@
 import KVProtocols
 
-// The HTTP fast path uses these from another module, so the small functions are inlinable.
+// The HTTP fast path calls these helpers from another module, so the small functions are inlinable.
 
 /// A buffer for building responses. Appending a few bytes at a time is several times cheaper than with an array, and
-/// the gain over a network buffer is larger still.
+/// the saving is even larger compared with a network buffer.
 @usableFromInline
 package struct ByteSink {
     /// The allocated bytes, of which the first `count` are used.
     @usableFromInline var bytes: [UInt8]
     @usableFromInline package internal(set) var count = 0
 
-    /// Allocates nothing.
+    /// Creates an empty buffer without allocating.
     @inlinable
     package init() { bytes = [] }
 
@@ -108,8 +108,8 @@ package struct ByteSink {
     }
 }
 
-/// Tests eight bytes of text in parallel (SWAR). In a result, the top bit of a byte is set if that byte matches. It may
-/// also be set because a byte at a lower address matches, so only a zero result is exact.
+/// Tests eight bytes of text in parallel (SWAR). In a result, the top bit of a byte is set if that byte matches. The
+/// bit may also be set because a byte at a lower address matches, so only a zero result is exact.
 @usableFromInline
 package struct EightBytes {
     @inlinable static var ones: UInt64 { 0x0101_0101_0101_0101 }
@@ -117,7 +117,8 @@ package struct EightBytes {
 
     @usableFromInline let word: UInt64
 
-    /// - Parameter offset: this byte and the seven after it must be within `bytes`.
+    /// Loads eight bytes.
+    /// - Parameter offset: the index of the first byte. All eight bytes must be within `bytes`.
     @inlinable @inline(__always)
     package init(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))

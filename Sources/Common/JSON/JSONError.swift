@@ -6,7 +6,7 @@ package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The line, starting at 1. `column` also starts at 1, and counts bytes.
     package var line: Int
     package var column: Int
-    /// Set for a malformed string or number, for callers that write their own error messages.
+    /// The kind of syntax error in a malformed string or number, for callers that write their own error messages.
     package var syntax: Syntax?
 
     package var description: String { "line \(line), column \(column) (byte \(offset)): \(message)" }

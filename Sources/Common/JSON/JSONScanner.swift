@@ -292,7 +292,7 @@ extension JSONScanner {
 // MARK: - Escapes
 
 extension JSONScanner {
-    /// Continues at the first backslash of a string whose text began at `start`.
+    /// Reads the rest of a string that began at `start`, continuing at its first backslash.
     private mutating func stringWithEscapes(from start: Int) throws(JSONError) -> [UInt8] {
         var result = [UInt8](bytes[start..<offset])
         var high: UInt8 = 0

@@ -37,6 +37,7 @@ package struct JSONWriter {
         text.withUTF8 { escape(UnsafeRawBufferPointer($0)) }
     }
 
+    /// Writes UTF-8 bytes as a string.
     /// - Parameter text: must be valid UTF-8.
     package mutating func string(utf8 text: [UInt8]) {
         separate()

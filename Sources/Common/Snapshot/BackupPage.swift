@@ -29,7 +29,7 @@ package struct BackupSupport: Codable, Sendable {
 package struct BackupPage: Sendable {
     package enum State: String, Codable, Sendable {
         case more, complete
-        /// The client must discard the partition's pages and start again.
+        /// The client must discard the partition's pages and restart its scan.
         case lost, overflowed
     }
 

@@ -16,7 +16,7 @@ enum SnapshotFormat {
     static let version = 1
     /// The size at which a frame of records ends, unless one record is larger.
     static let frameBytes = 256 << 10
-    /// The longest frame of a valid snapshot, which holds the longest value with its key and headers.
+    /// The maximum frame length in a valid snapshot: enough for the longest value with its key and headers.
     static let maximumFrameLength = (64 << 20) + 4096
 
     enum Kind {
@@ -45,7 +45,7 @@ enum SnapshotFormat {
 /// The header at the beginning of a snapshot.
 public struct SnapshotHead: Hashable, Sendable, Codable {
     public enum Source: String, Hashable, Sendable, Codable {
-        /// Committed values from the leaders: see `isPointInTime`.
+        /// Committed values from the leaders. See `isPointInTime`.
         case cluster
         /// The content of one running node.
         case node
@@ -57,15 +57,17 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var source: Source
     /// The display name of the cluster or the node.
     public var name: String
-    /// Milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     public var createdAt: UInt64
     /// The prefix of the saved keys; empty if all keys were saved.
     public var prefix: String
-    /// Whether each partition was read at a single moment. Older releases neither write nor read the optional fields.
+    /// Whether each partition was read at a single point in time. Older releases neither write nor read the optional
+    /// fields.
     public var isPointInTime: Bool?
-    /// The first component of the versions that partition 0 was assigning, which the records alone may not reveal.
+    /// The first component of the versions that partition 0 was assigning when the snapshot was taken. The records
+    /// alone may not reveal it.
     public var counter: UInt64?
-    /// The cluster's token hashes and revocations, if an administrator saved all of its keys.
+    /// The cluster's token hashes and revocations. Present if an administrator saved all of the cluster's keys.
     package var tokens: TokenLedger?
 
     public init(source: Source, name: String, createdAt: UInt64, prefix: String = "") {
@@ -102,8 +104,8 @@ public struct SnapshotEnd: Hashable, Sendable, Codable {
         content &+= SnapshotEnd.hash(key, value)
     }
 
-    /// FNV-1a, 64 bits, over the key's length, the key and the value. The finalizer of MurmurHash3 mixes it once more,
-    /// because the hashes are summed.
+    /// The 64-bit FNV-1a hash of the key's length, the key and the value. The result is mixed with MurmurHash3's
+    /// finalizer, because the hashes are summed.
     private static func hash(_ key: Key, _ value: [UInt8]) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         func absorb(_ bytes: [UInt8]) {

@@ -11,8 +11,8 @@ public struct SnapshotReader {
     /// The summary at the snapshot's end; `nil` until it has been reached and verified.
     public private(set) var end: SnapshotEnd?
 
-    /// Reads the head.
-    /// - Parameter read: returns up to this number of bytes, and none only at the end.
+    /// Reads the snapshot's header.
+    /// - Parameter read: returns up to the requested number of bytes, and no bytes only at the end of the input.
     /// - Throws: `SnapshotError` if the input is not a snapshot in a known format; the errors of `read`.
     public init(read: @escaping (Int) throws -> [UInt8]) throws {
         source = Source(read: read)

@@ -10,7 +10,7 @@ public struct SnapshotWriter {
     private var pending: [UInt8] = []
     private var end = SnapshotEnd()
 
-    /// Writes the head.
+    /// Writes the snapshot's header.
     /// - Throws: the errors of `write`.
     public init(_ head: SnapshotHead, write: @escaping ([UInt8]) throws -> Void) throws {
         self.write = write
@@ -30,7 +30,7 @@ public struct SnapshotWriter {
         end.count(key, record)
     }
 
-    /// Writes the remaining records and the end, and returns the summary.
+    /// Writes the remaining records and the end frame, and returns the summary.
     /// - Throws: the errors of `write`.
     public mutating func finish() throws -> SnapshotEnd {
         try flush()

@@ -1,17 +1,19 @@
 /// Chooses the first component (the ballot counter) of a restored cluster's versions.
 ///
-/// The original keeps running after a backup, so exceeding the versions in the snapshot is not enough. Counters are
-/// divided into generations, and a restored cluster starts in one that the original is far from reaching. The time of
-/// the restore is added, so that clusters restored from the same original are ordered too.
+/// The original cluster keeps running after a backup, so exceeding the versions in the snapshot is not enough. Counters
+/// are divided into generations, and a restored cluster starts in a generation that the original is far from reaching.
+/// The time of the restore is added, so that clusters restored from the same original are ordered too.
 package enum VersionFloor {
-    /// How far the original may advance. An election adds 1, and `kv recover` adds at most 10^12.
+    /// How far the original cluster's counters may advance. An election adds 1, and `kv recover` adds at most 10^12.
     private static let margin: UInt64 = 10_000_000_000_000
-    /// 450 generations fit below 2^53, where programs that parse versions as floating-point numbers lose precision.
+    /// The size of a generation. 450 generations fit below 2^53, beyond which programs that parse versions as
+    /// floating-point numbers lose precision.
     private static let generation = 2 * margin
     private static let limit: UInt64 = 1 << 61
 
+    /// Returns the first counter for the restored cluster.
     /// - Parameters:
-    ///   - counter: the highest counter that the original is known to have used.
+    ///   - counter: the highest counter that the original cluster is known to have used.
     ///   - now: milliseconds since 1970. The result exceeds the original's counters even if the clock is wrong.
     /// - Returns: `nil` if no generation is left.
     package static func above(_ counter: UInt64, now: UInt64) -> UInt64? {

@@ -10,7 +10,7 @@ package enum Clocks {
     /// CPU time of this process, in user and kernel mode.
     package static func processCPUNanoseconds() -> UInt64 { read(CLOCK_PROCESS_CPUTIME_ID) }
 
-    /// In nanoseconds.
+    /// Reads a clock, in nanoseconds.
     private static func read(_ clock: clockid_t) -> UInt64 {
         var time = timespec()
         clock_gettime(clock, &time)

@@ -1,7 +1,7 @@
 import CFileSystem
 import Glibc
 
-/// Lets root work in another user's directory without leaving files that this user cannot open.
+/// Lets root work in another user's directory without leaving files that the directory's owner cannot open.
 package enum DirectoryOwner {
     /// Runs `body` so that the files created by this thread, and by threads that it starts, belong to the directory's
     /// owner from the start. The thread keeps root's permissions, because the owner may be unable to reach the

@@ -22,9 +22,9 @@ package final class FileLock: StorageLock, @unchecked Sendable {
         try writeHolder(path)
     }
 
-    /// Writes the process ID. It overwrites the old content before truncating, because a full disk has no space for an
-    /// empty file's first bytes. If there is no space or the block is bad, the file names no holder, but the lock still
-    /// works.
+    /// Writes the process ID. The old content is overwritten before the file is truncated, because a full disk has no
+    /// space for an empty file's first bytes. If there is no space or the block is bad, the file names no holder, but
+    /// the lock still works.
     private func writeHolder(_ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count

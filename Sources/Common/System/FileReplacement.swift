@@ -7,8 +7,8 @@ import KVProtocols
 /// replaced, never followed, because root may be writing in a directory that another user controls. Only one
 /// replacement of a path may be in progress at a time.
 package final class FileReplacement {
-    /// The temporary file's suffix for a path that a user chose, where a file that ends in ".new" may be the user's
-    /// own.
+    /// The temporary file's suffix for a path that a user chose. The default suffix, ".new", could collide with one of
+    /// the user's own files.
     package static let privateSuffix = ".kv-partial"
 
     private let disk: any StorageDisk
@@ -32,7 +32,7 @@ package final class FileReplacement {
     }
 
     /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.
-    /// - Parameter keepingPermissions: whether the new file gets the owner, group and mode of the old one.
+    /// - Parameter keepingPermissions: whether the new file gets the owner, group and mode of the old file.
     package static func write(
         _ bytes: [UInt8], to path: String, suffix: String = ".new", keepingPermissions: Bool = false,
         on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)

@@ -13,7 +13,7 @@ package final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
 
     package init() {}
 
-    /// Safe from any thread. Later results are ignored.
+    /// Delivers `result` unless a result was already offered. Safe to call from any thread.
     package func offer(_ result: Result<Value, Failure>) {
         let waiter: CheckedContinuation<Result<Value, Failure>, Never>? = state.locked { state in
             switch state {

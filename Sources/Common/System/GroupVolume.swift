@@ -2,8 +2,8 @@ import Glibc
 
 /// Recognizes a volume that a process can use through one of its groups, as with `fsGroup` in Kubernetes.
 ///
-/// At each mount, the group gets access to every file, and every directory gets the setgid bit. The volume's root
-/// belongs to root and may be readable by everyone. The process can undo none of this.
+/// At each mount, the group gets access to every file, and every directory gets the setgid bit. The volume's top
+/// directory belongs to root and may be world-readable. The process cannot undo any of these permissions.
 package enum GroupVolume {
     /// The permission bits that such a volume imposes on this directory; 0 for any other directory.
     package static func imposedPermissions(ofDirectory path: String) -> UInt32 {

@@ -20,7 +20,7 @@ package enum MachineMemory {
                 continue
             }
             for mount in mounts where mount.isUnified == fields[1].isEmpty {
-                // "max" and the other spellings of no limit are not integers, or are huge.
+                // Spellings of "no limit", such as "max", either do not parse as integers or are huge.
                 limits += mount.limitFiles(of: fields[2]).compactMap { file in
                     read(file).flatMap(limit)
                 }
@@ -29,7 +29,8 @@ package enum MachineMemory {
         return limits.filter { $0 > 0 }.min()
     }
 
-    /// With cgroup v1, a container cannot see its ancestors' files, but `memory.stat` has the lowest of their limits.
+    /// Parses the limit in a cgroup file. With cgroup v1, a container cannot see its ancestors' files, but
+    /// `memory.stat` has the lowest of their limits.
     private static func limit(in text: String) -> Int? {
         let (lines, name) = (text.split(separator: "\n"), "hierarchical_memory_limit ")
         return (lines.first { $0.hasPrefix(name) }?.dropFirst(name.count) ?? lines.first).flatMap { Int($0) }
@@ -38,7 +39,7 @@ package enum MachineMemory {
     /// A cgroup file system that can have memory limits.
     private struct Mount {
         let isUnified: Bool
-        /// The group at the mount point. In a container, it is often the container's own.
+        /// The cgroup at the mount point. In a container, this is often the container's own cgroup.
         private let root: [Substring]
         private let point: Substring
 

@@ -4,15 +4,15 @@ import Glibc
 ///
 /// LMDB and SQLite memory-map small files through which processes coordinate their reads. On btrfs, once such a file
 /// has been written to disk, each change needs new space, and on a full disk the process crashes with SIGBUS. Files
-/// without copy-on-write lose btrfs's checksums, but every record and the journal have their own.
+/// without copy-on-write lose btrfs's checksums, but every record and the journal have their own checksums.
 enum NoCopyOnWrite {
     /// `FS_NOCOW_FL`, `FS_IOC_GETFLAGS` and `FS_IOC_SETFLAGS`, macros that Swift can't import.
     private static let flag: Int32 = 0x0080_0000
     private static let readFlags: UInt = 0x8008_6601
     private static let writeFlags: UInt = 0x4008_6602
 
-    /// Applies to files and subdirectories that are created in the directory from now on. File systems other than btrfs
-    /// reject the flag.
+    /// Disables copy-on-write for the files and subdirectories that are created in the directory from now on. File
+    /// systems other than btrfs reject the flag.
     static func begin(in directory: String) {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return }

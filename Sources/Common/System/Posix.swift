@@ -39,7 +39,8 @@ package enum Posix {
         return Int32(descriptor)
     }
 
-    /// Callers can ignore an error, because everything that must be durable has already been synced.
+    /// Closes a descriptor. Callers can ignore an error, because everything that must be durable has already been
+    /// synced.
     package static func close(_ descriptor: Int32) -> Int32 {
         Glibc.close(descriptor)
     }

@@ -6,7 +6,7 @@ package struct ProcessUsage {
 
     package let userMicroseconds: Int
     package let systemMicroseconds: Int
-    /// In bytes: all resident memory, and the part that is not a mapped file. `nil` without `/proc`.
+    /// The resident memory, and the part of it that is not a mapped file, in bytes. `nil` without `/proc`.
     package let memory: (resident: Int, anonymous: Int)?
 
     package init() {

@@ -13,10 +13,10 @@ package enum ReloadSignal {
     package static func install() {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)
-        // `nohup` ignores the signal, but only to keep the process alive.
+        // Replace an ignored disposition too: `nohup` ignores the signal only to keep the process alive.
         let isIgnored: Bool = unsafeBitCast(action.__sigaction_handler, to: Int.self) == 1
         guard action.__sigaction_handler.sa_handler == nil || isIgnored else { return }
-        // The lazy initialization of the counter is not safe inside a handler.
+        // Initialize the counter now, because lazy initialization is not safe inside a signal handler.
         _ = count
         signal(SIGHUP) { _ in ReloadSignal.received.add(1, ordering: .relaxed) }
     }

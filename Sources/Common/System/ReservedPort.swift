@@ -9,6 +9,7 @@ package final class ReservedPort: Sendable {
     package let number: Int
     private let descriptor: Int32
 
+    /// Reserves a port.
     /// - Throws: `.io` if the system has no port or descriptor left.
     package init() throws(StorageError) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -32,7 +33,7 @@ package final class ReservedPort: Sendable {
         number = Int(UInt16(bigEndian: address.sin_port))
     }
 
-    /// `host:port`
+    /// The port's address, as `host:port`.
     package var address: String { "127.0.0.1:\(number)" }
 
     deinit { close(descriptor) }

@@ -4,8 +4,8 @@ import Synchronization
 
 /// A new child process in a process group of its own. The caller closes both descriptors and waits for the process.
 package struct SpawnedProcess {
-    /// Held while a process is spawned. Otherwise, a child that is spawned after another child's pipe is created, but
-    /// before it is marked close-on-exec, would inherit that pipe and keep it open.
+    /// The lock that is held while a process is spawned. Without it, a child could be spawned after another child's
+    /// pipe is created but before that pipe is marked close-on-exec, and would inherit the pipe and keep it open.
     private static let starting = Mutex<Void>(())
 
     package let id: pid_t
@@ -14,6 +14,7 @@ package struct SpawnedProcess {
     /// The descriptor for reading the child's standard output and standard error.
     package let output: Int32
 
+    /// Starts the process.
     /// - Throws: `.io` if the system cannot create the process or a pipe.
     package init(_ executable: String, _ arguments: [String], environment: [String: String]) throws(StorageError) {
         (id, input, output) = try Self.starting.locked { _ throws(StorageError) in
@@ -34,7 +35,7 @@ package struct SpawnedProcess {
     }
 
     /// Closes the input, and blocks until the process has exited.
-    /// - Returns: its exit status, or 128 plus the signal that killed it, and the first 64 KiB of its output.
+    /// - Returns: the exit status (or 128 plus the signal that killed the process), and the first 64 KiB of output.
     package func finish() throws(StorageError) -> (status: Int32, output: String) {
         close(input)
         defer { close(output) }

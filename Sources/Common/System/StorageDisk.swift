@@ -56,7 +56,8 @@ package protocol StorageFile: AnyObject, Sendable {
     /// reads as zeros.
     /// - Returns: whether the space was freed.
     func free(from offset: Int) -> Bool
-    /// Durably gives this file the owner, group and mode of the file at `path`, if there is one. Follows links.
+    /// Durably sets this file's owner, group and mode to those of the file at `path`, if that file exists. Follows
+    /// links.
     func copyPermissions(of path: String) throws(StorageError)
     func close()
 }

@@ -6,8 +6,9 @@ import KVProtocols
 package struct SystemDisk: StorageDisk {
     private let followsDirectoryLinks: Bool
 
+    /// Creates a handle to the file system.
     /// - Parameter followsDirectoryLinks: whether `syncDirectory` accepts a symbolic link to a directory. A path from a
-    ///   user may be one; a path inside a data directory must not be.
+    ///   user may be a link; a path inside a data directory must not be.
     package init(followsDirectoryLinks: Bool = false) { self.followsDirectoryLinks = followsDirectoryLinks }
 
     package func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
@@ -97,6 +98,8 @@ package struct SystemDisk: StorageDisk {
     }
 }
 
+/// An open file on the real file system.
+///
 /// Safe as `@unchecked Sendable`, because one thread at a time uses it: first the thread that opens the journal, and
 /// then the journal's own thread.
 private final class SystemFile: StorageFile, @unchecked Sendable {
@@ -158,7 +161,8 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
             if errno == ENOENT { return }
             throw Posix.error("inspect the file", path: other)
         }
-        // An owner cannot assign a group that it is not in. That is harmless if the group has no permissions.
+        // An owner cannot assign a group that the owner is not in. That failure is harmless if the group has no
+        // permissions.
         let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
         guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
         else {
@@ -178,7 +182,7 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         descriptor = -1
     }
 
-    /// Handles a short write: drops the completed vectors and shortens the partial one.
+    /// Handles a short write: drops the completed vectors and shortens the partially written vector.
     private func skip(_ written: Int, from first: Int) -> Int {
         var left = written
         var index = first

@@ -19,7 +19,8 @@ package enum Terminal {
     /// Writes all bytes in as few calls as possible, so that lines from several processes do not interleave.
     ///
     /// If writing to standard output fails, the output is incomplete, so the process prints the reason and exits with
-    /// code 1. It exits silently if the reader has closed the pipe. Failures to write to standard error are ignored.
+    /// code 1. The process exits silently if the reader has closed the pipe. Failures to write to standard error are
+    /// ignored.
     package static func write(_ bytes: [UInt8], to stream: Stream = .output) {
         guard !writeAll(bytes, to: stream.rawValue), stream == .output else { return }
         let number = errno

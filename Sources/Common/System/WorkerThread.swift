@@ -1,13 +1,14 @@
 import Glibc
 import KVProtocols
 
-/// A dedicated OS thread for blocking calls, such as the journal's. They must not run in Swift's cooperative thread
-/// pool, which a blocked `fdatasync` would starve.
+/// A dedicated OS thread for blocking calls, such as the journal's. Such calls must not run in Swift's cooperative
+/// thread pool, which a blocked `fdatasync` would starve.
 ///
 /// Safe as `@unchecked Sendable`, because `handle` is set before the initializer returns, and cleared only by `join`,
 /// which a single thread calls.
 package final class WorkerThread: @unchecked Sendable {
-    /// Lua needs this much. The default follows `ulimit -s`, and is only 2 MiB if that is unlimited.
+    /// The stack size, which Lua requires. The system's default follows `ulimit -s`, and is only 2 MiB if that limit is
+    /// unlimited.
     private static let stackBytes = 8 << 20
 
     private var handle: pthread_t?

@@ -11,8 +11,8 @@ public enum ClusterLevel {
     public static let pieces = 6
     /// The first level at which a node that has no link to a leader can send operations through a peer.
     public static let detours = 6
-    /// The first level at which the JSON form of a value has its own `ETag`, which older nodes would not recognize in
-    /// `If-Match`.
+    /// The first level at which the JSON form of a value has its own `ETag`. Older nodes would not recognize that tag
+    /// in `If-Match`.
     public static let formTags = 6
     /// The first level with transactions, and therefore with transaction records (`Register`).
     public static let transactions = 7
@@ -33,9 +33,9 @@ public enum ClusterLevel {
     package static let applications = 8
     /// The first level at which `sqlite` keeps its records in a rowid table.
     package static let sqliteRowids = 9
-    /// Nodes that support this level can compact on request, regardless of the cluster's level.
+    /// The level that a node's binary must support to compact on request. The cluster's own level does not matter.
     package static let compaction = 9
-    /// The first level at which every controller knows `isolate_zones`.
+    /// The first level at which every controller supports `isolate_zones`.
     package static let zoneIsolation = 9
     /// The first level at which the map can invalidate the earlier certificates for a node name.
     package static let certificateDates = 9

@@ -13,7 +13,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     public var formerPolicy: ReplicationPolicy?
     /// The cluster level, which only increases. See `ClusterLevel`.
     public var level: Int
-    /// Sorted by node ID. Removed nodes are not listed.
+    /// The cluster's nodes, sorted by ID. Removed nodes are not listed.
     public var nodes: [NodeInfo]
     /// The membership of each partition, indexed by partition number. The count is a power of two, and is fixed for the
     /// life of the cluster.
@@ -93,7 +93,7 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     /// The `host:port` at which peers reach the node.
     public var peerAddress: String
     public var incarnation: UInt64
-    /// The last boot counter that the controller has seen. A peer that presents a lower one was rolled back.
+    /// The last boot counter that the controller has seen. A node that presents a lower counter has been rolled back.
     public var boot: UInt64
     /// The node's failure domain. A partition's replicas are placed in different zones if there are enough zones. If
     /// empty, the node is in a zone of its own.
@@ -102,8 +102,9 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     public var isDraining: Bool
     /// The `host:port` of the node's admin API, if it can run the embedded controller.
     package var controlAddress: String?
-    /// A time in seconds since 1970. Certificates for this name that were issued earlier belong to a removed node or an
-    /// unused invitation. Unlike a fingerprint, a date admits renewed certificates without involving the controller.
+    /// The earliest valid issue time for this node's certificates, in seconds since 1970. An earlier certificate for
+    /// this name belongs to a removed node or an unused invitation. Unlike a fingerprint, a date admits renewed
+    /// certificates without involving the controller.
     package var certifiedSince: Int?
     /// How the node is started. Absent for releases before 0.5.0.
     package var launch: NodeLaunch?

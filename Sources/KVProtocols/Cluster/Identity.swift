@@ -31,7 +31,7 @@ public struct PartitionID: RawRepresentable, Hashable, Comparable, Sendable, Cod
 public struct NodeIdentity: Hashable, Sendable, Codable {
     /// The cluster ID, which the controller chooses at random when the cluster is created.
     public var cluster: UInt64
-    /// Assigned by the controller at the node's first heartbeat.
+    /// The node's ID, which the controller assigns at the node's first heartbeat.
     public var node: NodeID
     /// The name in the configuration file.
     public var name: String
@@ -39,7 +39,7 @@ public struct NodeIdentity: Hashable, Sendable, Codable {
     /// same node name.
     public var incarnation: UInt64
     /// The number of times that a process has opened this data directory. It only increases, so a value below the last
-    /// known one reveals a rolled-back directory.
+    /// known value reveals a rolled-back directory.
     public var boot: UInt64
 
     public init(cluster: UInt64, node: NodeID, name: String, incarnation: UInt64, boot: UInt64) {

@@ -1,16 +1,17 @@
 /// The nodes that replicate one partition, and the epochs at which they joined.
 ///
-/// The controller publishes it. Each member makes it durable before responding to any message of its epoch, and
-/// replaces it only with a membership that has a higher epoch.
+/// The controller publishes memberships. Each member makes a membership durable before responding to any message of
+/// that epoch, and replaces it only with a membership that has a higher epoch.
 public struct Membership: Hashable, Sendable, Codable {
-    /// Increases by one with each change to this partition's membership. 0 means that the node knows no membership.
+    /// The membership's number, which increases by one with each change to this partition's membership. 0 means that
+    /// the node knows no membership.
     public var epoch: UInt64
     /// The members in order of preference. The first is the preferred leader.
     public var members: [NodeID]
     /// The previous members while a move is in progress. Every quorum must then be reached in both sets.
     public var previous: [NodeID]?
     /// The epoch at which each node of `members` and `previous` joined, sorted by node ID. If a node's join epoch is
-    /// newer than the last membership that it knew, it first wipes its replica of the partition.
+    /// newer than the last membership that the node knew, the node first wipes its replica of the partition.
     public var joined: [Joined]
     /// The quorum sizes for `members`. `nil` below level 6, where the cluster's policy applies.
     public var quorum: Quorum?
@@ -88,10 +89,8 @@ public struct Membership: Hashable, Sendable, Codable {
         return reaches(members) && (previous.map(reaches) ?? true)
     }
 
-    /// Whether `have` is enough to elect a leader and to commit its writes, in every active member set.
-    /// - Parameters:
-    ///   - have: the available nodes.
-    ///   - policy: applies if the membership has no quorum sizes of its own.
+    /// Whether the nodes in `have` are enough to elect a leader and to commit its writes, in every active member set.
+    /// `policy` applies if the membership has no quorum sizes of its own.
     public func canWork(with have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $0.both(of: $1) }
     }
@@ -154,7 +153,7 @@ extension Membership {
     /// The members that the current move adds.
     package var newcomers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
 
-    /// The next membership after the newcomers in `full` have run out of disk space; `nil` if the move cannot do
+    /// The next membership after the new members in `full` have run out of disk space; `nil` if the move cannot proceed
     /// without them.
     ///
     /// An ordinary move is reverted. A recovery cannot be reverted, so it continues with the remaining members.

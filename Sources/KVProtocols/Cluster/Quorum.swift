@@ -1,6 +1,6 @@
 /// Quorum sizes: the number of members of a set that must agree, W for a write and R for a read.
 ///
-/// `write(of:)` and `read(of:)` adapt them to the size of the set, so that every read quorum intersects every write
+/// `write(of:)` and `read(of:)` adapt W and R to the size of the set, so that every read quorum intersects every write
 /// quorum.
 public struct Quorum: Hashable, Sendable, Codable {
     public var write: Int

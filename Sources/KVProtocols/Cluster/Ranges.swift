@@ -1,10 +1,11 @@
 /// The valid range of ballots, epochs, boot counters and journal positions.
 package enum CounterRange {
-    /// No message may carry this number or a higher one, so adding to a received counter cannot overflow.
+    /// The exclusive upper limit for counters in messages. It ensures that adding to a received counter cannot
+    /// overflow.
     package static let limit: UInt64 = 1 << 62
-    /// A restore raises ballots to at most 2^61, and a recovery adds at most 10^12, so no real cluster reaches this
-    /// value. A counter may jump up to it, but can advance beyond it only in small steps. One bad message therefore
-    /// cannot exhaust the range.
+    /// The highest value to which a counter may jump. Beyond it, a counter advances only in small steps, so one bad
+    /// message cannot exhaust the range. No real cluster reaches this value: a restore raises ballots to at most 2^61,
+    /// and a recovery adds at most 10^12.
     package static let plausible: UInt64 = 3 << 60
     /// The equivalent of `plausible` for node IDs, to which a recovery adds about a million.
     package static let plausibleNode = NodeID(1 << 31)
@@ -40,7 +41,7 @@ private enum Limit {
 
 extension Heartbeat {
     /// Validates the ranges of all fields. Call this on every decoded heartbeat. Statistics are clamped instead of
-    /// rejected, because they are estimates, and a wrong one must not cost a node its membership. O(size).
+    /// rejected, because they are estimates, and a wrong estimate must not cost a node its membership. O(size).
     package func checked() throws(RangeError) -> Heartbeat {
         try RangeError.require("boot or durable", counters: boot, durable)
         try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)

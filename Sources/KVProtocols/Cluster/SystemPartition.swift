@@ -1,14 +1,14 @@
 /// A node's replica of the system partition, which stores the state of the embedded controller
 /// (docs/maintainers/protocol.md).
 package protocol SystemPartition: Sendable {
-    /// Does not wait for the node's event loop.
+    /// The replica's current status. Reading it does not wait for the node's event loop.
     var status: SystemStatus { get }
 
-    /// Blocks for up to a few seconds, so it must not be called on an event loop.
+    /// Runs a request. Blocks for up to a few seconds, so it must not be called on an event loop.
     func run(_ request: SystemRequest) -> SystemResponse
 
-    /// Records the sender's peer address. If all addresses change, the nodes must connect before a map can list the new
-    /// ones.
+    /// Records the sender's peer address. If all addresses change, the nodes must connect to each other before a map
+    /// can list the new addresses.
     func notePeer(_ heartbeat: Heartbeat)
 
     /// Records a member's report that a recovery has dropped this node, which then stops voting. See `LeftBehind`.
@@ -32,7 +32,7 @@ package struct SystemStatus: Sendable {
     package var map: ClusterMap?
     /// The node that is believed to run the controller. For routing only.
     package var leader: NodeID?
-    /// Set while this node is the leader.
+    /// The current term; `nil` unless this node is the leader.
     package var term: Term?
     package var connected: Set<NodeID> = []
 
@@ -72,6 +72,6 @@ package enum SystemResponse: Equatable, Sendable {
 }
 
 extension PartitionID {
-    /// No slot maps to it, and no backend stores it.
+    /// The ID of the system partition. No slot maps to this partition, and no backend stores it.
     package static let system = PartitionID(UInt16.max)
 }

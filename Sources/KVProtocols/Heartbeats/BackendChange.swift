@@ -7,7 +7,7 @@ package struct BackendChange: Hashable, Sendable, Codable {
     package var from: String
     package var to: String
     package var state: State = .running
-    /// From 0 to 100, estimated from the number of records.
+    /// The progress from 0 to 100, estimated from the number of records.
     package var percent: Int = 0
     package var bytesBefore: UInt64 = 0
     /// The size on disk once the change has finished.

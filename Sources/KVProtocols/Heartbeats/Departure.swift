@@ -4,7 +4,7 @@ package struct Departure: Hashable, Sendable, Codable {
         /// The cluster needs the node, and nothing was changed.
         case rejected
         case draining
-        /// The node has no replicas, and is removed when it stops.
+        /// The node has no replicas left, and is removed from the cluster when it stops.
         case drained
     }
 

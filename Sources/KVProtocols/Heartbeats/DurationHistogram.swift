@@ -1,6 +1,6 @@
 /// Counts of durations in fixed buckets, as in a Prometheus histogram. All durations are in nanoseconds.
 package struct DurationHistogram: Hashable, Sendable {
-    /// From 0.5 µs to 10 s, six buckets for each power of ten.
+    /// The bucket bounds for storage latencies: from 0.5 µs to 10 s, with six buckets for each power of ten.
     package static let storageBounds: [UInt64] =
         [500, 700]
         + sequence(first: UInt64(100)) { $0 * 10 }.prefix(7).flatMap { unit in
@@ -9,7 +9,7 @@ package struct DurationHistogram: Hashable, Sendable {
 
     /// The inclusive upper bound of each bucket except the last, in ascending order.
     package let bounds: [UInt64]
-    /// One count for each bound, and a last one for longer durations. Not cumulative.
+    /// The count for each bound, followed by the count of longer durations. Not cumulative.
     package private(set) var buckets: [UInt64]
     /// The sum of all durations. It wraps after 584 years.
     package private(set) var sum: UInt64 = 0
@@ -19,10 +19,10 @@ package struct DurationHistogram: Hashable, Sendable {
         buckets = [UInt64](repeating: 0, count: bounds.count + 1)
     }
 
-    /// O(buckets).
+    /// The number of recorded durations. O(buckets).
     package var count: UInt64 { buckets.reduce(0, &+) }
 
-    /// O(log buckets). Allocates only on the first call after the histogram was copied.
+    /// Adds a duration. O(log buckets). Allocates only on the first call after the histogram was copied.
     package mutating func record(_ nanoseconds: UInt64) {
         var (low, high) = (0, bounds.count)
         while low < high {

@@ -14,8 +14,8 @@ package struct FailedRequests: Hashable, Sendable, Codable {
         package static let link = Cause(rawValue: "link")
         /// A leader with a quorum, in partitions of which `node` is a replica.
         package static let leader = Cause(rawValue: "leader")
-        /// The Redis database that `node` leads. It runs one command at a time, so this is contention unless the
-        /// leader reports `slowCommit`.
+        /// The Redis database that `node` leads. A database runs one command at a time, so this cause indicates
+        /// contention unless the leader reports `slowCommit`.
         package static let application = Cause(rawValue: "application")
         /// The commits of a Redis database are waiting for `node`. This alone is not a failure.
         package static let slowCommit = Cause(rawValue: "slow_commit")

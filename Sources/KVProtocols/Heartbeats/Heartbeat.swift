@@ -29,9 +29,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
 
     /// The highest cluster level that the node's binary supports. Defaults to 5 if absent.
     public var level: Int?
-    /// The node's wall clock when it sent this, in milliseconds since 1970.
+    /// The node's wall clock time when it sent this heartbeat, in milliseconds since 1970.
     public var wallMilliseconds: UInt64?
-    /// The CRC-32C of the node's map, because two controllers may publish different maps with the same epoch.
+    /// The CRC-32C of the node's map. The epoch alone is not enough, because two controllers may publish different maps
+    /// with the same epoch.
     public var mapChecksum: UInt32?
     /// The policy in the node's configuration file. It has no effect, but operators are notified if it matches neither
     /// the cluster's policy nor the controller's configuration.
@@ -41,7 +42,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var clusterName: String?
     /// The cluster members that this node cannot reach at their peer addresses.
     public var unreachable: [NodeID]?
-    /// The members whose link to this node keeps breaking.
+    /// The members whose link to this node disconnects repeatedly.
     package var unstable: [NodeID]?
     /// The unreachable members whose host names cannot be resolved.
     public var unnamed: [NodeID]?
@@ -60,9 +61,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package static let authorityWarningSeconds = 90 * 86_400
     /// The node's audit records that the controller has not acknowledged yet.
     package var audit: [AuditRecord]?
-    /// Present if the node joined with `kv node --join`.
+    /// The join ticket, if the node joined with `kv node --join`.
     package var ticket: JoinTicket?
-    /// See `NodeInfo.certifiedSince`. It is not sent: the receiver takes it from the connection.
+    /// When the node's certificate was issued; see `NodeInfo.certifiedSince`. This field is not sent: the receiver
+    /// takes it from the connection.
     package var certificateStart: Int?
     /// The state of the node's token ledger. Present in a secured cluster.
     package var tokens: TokenReport?
@@ -77,7 +79,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var holdings: Holdings?
     /// See `NodeInfo.controlAddress`.
     package var controlAddress: String?
-    /// Set while the node leads the system partition.
+    /// The node's leadership of the system partition, if it is the leader.
     package var system: Leading?
     /// The fence of a recovery whose map the node has not received yet.
     package var pendingFence: UInt64?
@@ -86,7 +88,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isUnconfirmed: Bool?
     /// Set once a controller has rejected this process as a copy of a running node.
     package var isCopy: Bool?
-    /// Set while a node without a map receives heartbeats from an existing cluster, or its directory belongs to one.
+    /// Set while a node without a map receives heartbeats from an existing cluster, or its data directory belongs to an
+    /// existing cluster.
     package var hearsCluster: Bool?
     /// The IDs in `ClusterMap.dropped`.
     package var dropped: [NodeID]?
@@ -99,7 +102,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The names of nodes that claim to have dropped this node, but are not trusted.
     package var dropClaimants: [String]?
     package var launch: NodeLaunch?
-    /// Present until the node passes its rollout probe.
+    /// A query whether a rolling restart may continue. Present until the node passes its rollout probe.
     package var rollout: Rollout?
     /// Whether the node requests to be drained, and to be removed when it stops.
     package var isLeaving: Bool?
@@ -109,7 +112,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var conditions: [NodeCondition]?
     /// Problems that do not degrade the node. Each note completes a sentence that begins with the node's name.
     package var notes: [String]?
-    /// Absent until the node detects corruption.
+    /// The corruption that the node has detected, if any.
     package var corruption: CorruptionReport?
     /// The latest conversion or compaction since the process started.
     package var backendChange: BackendChange?
@@ -125,7 +128,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var bytesForMoves: UInt64?
     /// Storage latencies over about the last minute, updated every few seconds.
     package var latency: LatencyReport?
-    /// Absent unless requests have failed in the last few seconds.
+    /// The series of failed requests. Absent unless requests have failed in the last few seconds.
     package var failures: [FailedRequests]?
     /// The partitions in which this node follows a leader that is listed in `HeartbeatReply.silent`.
     package var following: [PartitionID]?
@@ -153,8 +156,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         public var synced: Bool
         /// The members that are known to be lagging; empty if all replicas are equal.
         public var lagging: [NodeID]
-        /// Present while the leader compares and copies keys: during a move, while it repairs a lagging member, or
-        /// after an election.
+        /// The leader's progress. Present while the leader compares and copies keys: during a move, while it repairs a
+        /// lagging member, or after an election.
         public var progress: Progress?
 
         public init(
@@ -279,8 +282,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var node: NodeID
     /// The cluster map, if it is newer than the epoch in the heartbeat.
     public var map: ClusterMap?
-    /// The delay until the next heartbeat, in milliseconds. Present if the controller needs that heartbeat sooner than
-    /// usual, because a move is waiting for it.
+    /// The delay until the next heartbeat, in milliseconds. Present if a move is waiting for that heartbeat, so that
+    /// the controller needs it sooner than usual.
     public var nextMilliseconds: Int?
 
     // Fields added in level 6 or later are optional.
@@ -289,9 +292,9 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var controller: UInt64?
     /// The epoch of the controller's own map, whether or not this reply includes the map.
     public var mapEpoch: UInt64?
-    /// Set during a recovery. From now on, the node must accept nothing from an epoch below this fence. It must make
-    /// the fence durable, and confirm that immediately by sending its `Holdings`. A fence of 0 only requests the
-    /// holdings.
+    /// The fence epoch of a recovery in progress. From now on, the node must accept nothing from an epoch below the
+    /// fence. The node must make the fence durable, and confirm that immediately by sending its `Holdings`. A fence of
+    /// 0 only requests the holdings.
     public var fence: UInt64?
     /// The cluster's tokens, if the node's ledger differs.
     package var tokens: TokenLedger?
@@ -301,26 +304,28 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var ballot: Ballot?
     /// Set if the sender only relays a map and gives no verdict on the node. Only `map` and `nextMilliseconds` apply.
     package var isRelay: Bool?
-    /// The receiver may be a copy of a running node. It must keep its peer links closed until its next heartbeat has
-    /// completed or failed.
+    /// Set if the receiver may be a copy of a running node. The receiver must keep its peer links closed until its next
+    /// heartbeat has completed or failed.
     package var suspendsLinks: Bool?
-    /// The receiver is a copy of a running node. The rejection lasts until its process exits.
+    /// Set if the receiver is a copy of a running node. The rejection lasts until the receiver's process exits.
     package var isCopy: Bool?
-    /// A recovery has dropped the receiver, but it has continued to serve. It must not vote again.
+    /// Set if the receiver has continued to serve after a recovery dropped it. The receiver must not vote again.
     package var isDropped: Bool?
-    /// The rejection lasts only until the controller has received heartbeats from enough other nodes to decide.
+    /// Set if the rejection lasts only until the controller has received heartbeats from enough other nodes to decide.
     package var isProvisional: Bool?
     /// The live members that can resolve this node's host name, but cannot reach its peer address.
     public var missedBy: [NodeID]?
-    /// The members whose heartbeats are missing. They may still lead partitions, which only their peers can report.
+    /// The members whose heartbeats are missing. They may still lead partitions, but only their peers can report that.
     package var silent: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
     package var isYielding: Bool?
-    /// The number of an operator's request to compact the backend, until a heartbeat reports a change with that ID.
+    /// The number of an operator's request to compact the backend. Present until a heartbeat reports a `BackendChange`
+    /// with that ID.
     package var compaction: UInt64?
-    /// Present if the heartbeat of a member had a `rollout`, or if that member is being removed.
+    /// Whether a rolling restart may continue. Present if a member's heartbeat had a `rollout`, or if that member is
+    /// being removed.
     package var rollout: Rollout.Status?
-    /// Present if the heartbeat of a member had `isLeaving`.
+    /// The response to a request to leave. Present if a member's heartbeat had `isLeaving`.
     package var departure: Departure?
 
     public init(

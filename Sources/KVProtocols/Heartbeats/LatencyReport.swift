@@ -1,6 +1,6 @@
 /// How long a node's storage operations took in a recent period. Part of a heartbeat.
 package struct LatencyReport: Hashable, Sendable, Codable {
-    /// One kind of operation. The percentiles are in nanoseconds, estimated from a `DurationHistogram`.
+    /// The latency of one kind of operation. The percentiles are in nanoseconds, estimated from a `DurationHistogram`.
     package struct Summary: Hashable, Sendable, Codable {
         package var count: UInt64
         package var p50: UInt64

@@ -4,7 +4,7 @@ package struct LeftBehind: Hashable, Sendable, Codable {
     package let node: NodeID
     /// The member that reported the recovery; `nil` for a separate controller.
     package let witness: NodeID?
-    /// The epoch of the node's own map at that time.
+    /// The epoch of the node's own map when it recorded this evidence.
     package let mapEpoch: UInt64
     /// See `Heartbeat.isServing`.
     package let wasServing: Bool
@@ -17,8 +17,8 @@ package struct LeftBehind: Hashable, Sendable, Codable {
     }
 
     /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer a
-    /// member, or when the node has taken part in a recovery. It is never deleted, so a crash cannot leave it partly
-    /// cleared.
+    /// member, or when the node has taken part in a recovery. The evidence is never deleted, so a crash cannot leave it
+    /// partly cleared.
     package func holds(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
         guard let map, node == self.node else { return false }
         let hasRecovered = fence > mapEpoch && map.epoch >= fence
@@ -55,7 +55,7 @@ extension ClusterMap {
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
-    /// Whether the sender belongs to another continuation of this cluster, which may have accepted writes.
+    /// Whether the sender belongs to a diverged branch of this cluster, which may have accepted writes.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
         guard hasDropped(heartbeat) else { return isDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0

@@ -1,6 +1,6 @@
 /// A partial failure of a running node. Clients should match on `code`, because the wording of `message` may change.
 package struct NodeCondition: Hashable, Sendable, Codable {
-    /// Not an enum, so that a heartbeat with a code from a later release still decodes.
+    /// The kind of condition. Not an enum, so that a heartbeat with a code from a later release still decodes.
     package struct Code: RawRepresentable, Hashable, Sendable, Codable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }

@@ -8,8 +8,8 @@ package struct Rollout: Hashable, Sendable, Codable {
         package init(obstacle: String?) { self.obstacle = obstacle }
     }
 
-    /// The `next` of a node whose peers may restart in any order. It is not a valid name, so a controller before
-    /// release 0.5.0 checks only the sender's own replicas.
+    /// The value of `next` for a node whose peers may restart in any order. It is not a valid node name, so a
+    /// controller before release 0.5.0 checks only the sender's own replicas.
     package static let anyNode: String = "*"
 
     /// The node that is restarted after the sender, if any.

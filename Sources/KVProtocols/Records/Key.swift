@@ -8,8 +8,8 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public let bytes: [UInt8]
     /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with
-    /// the same hash, so it must not be used in place of the key. A client cannot construct enough collisions to slow
-    /// down a table.
+    /// the same hash, so the hash must not be used in place of the key. A client cannot construct enough collisions to
+    /// slow down a table.
     package let code: UInt64
 
     /// Creates a key after checking that the bytes have a valid length, are UTF-8 and contain no NUL.
@@ -37,7 +37,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public func hash(into hasher: inout Hasher) { hasher.combine(code) }
 
-    /// `Dictionary` and `Set` call this. The default implementation would hash `code` a second time.
+    /// The hash that `Dictionary` and `Set` use. The default implementation would hash `code` a second time.
     public func _rawHashValue(seed: Int) -> Int { tableHash(of: code, seed: seed) }
 
     public static func == (left: Key, right: Key) -> Bool { left.code == right.code && left.bytes == right.bytes }

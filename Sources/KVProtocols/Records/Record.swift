@@ -4,7 +4,7 @@
 /// reads a record from disk must verify it with `isIntact(for:)`, and never return a record that fails.
 public struct Record: Hashable, Sendable {
     public var version: Version
-    /// `nil` for a tombstone, which marks the key as deleted at this version.
+    /// The value; `nil` for a tombstone, which marks the key as deleted at this version.
     public var value: [UInt8]?
     /// The time after which the value is treated as deleted, in milliseconds since 1970; 0 if it never expires.
     public var expiresAt: UInt64
@@ -122,14 +122,15 @@ public struct RecordHeader: Hashable, Sendable {
 
     /// Combines this header with a copy of `value`. Returns `nil` if the checksum does not match the record and `key`.
     ///
-    /// Backends should prefer this to copying and then calling `isIntact`, because it verifies a long value while
-    /// copying it. It verifies the copy, so `value` may point to memory that is modified concurrently. O(value length).
+    /// Backends should prefer this method to copying and then calling `isIntact`, because it verifies a long value in
+    /// the same pass that copies it. The checksum is computed over the copy, so `value` may point to memory that is
+    /// modified concurrently. O(value length).
     public func verifiedRecord(of key: Key, value: UnsafeRawBufferPointer) -> Record? {
         key.bytes.withUnsafeBytes { verifiedRecord(of: $0, value: value) }
     }
 
-    /// The same for a backend that already has the key as raw bytes, which avoids reference counting on the key's
-    /// array.
+    /// Like `verifiedRecord(of:value:)` with a `Key`, for a backend that already has the key as raw bytes. It avoids
+    /// reference counting on the key's array.
     public func verifiedRecord(of key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Record? {
         var crc = Record.checksumOfHead(key, version, isTombstone: isTombstone, expiresAt)
         guard !isTombstone else { return crc.value == checksum ? record(value: []) : nil }
@@ -147,7 +148,7 @@ public struct RecordHeader: Hashable, Sendable {
         return crc.value == checksum ? record(value: copy) : nil
     }
 
-    /// Values longer than this are copied and verified in one pass. For shorter values, the array's closure costs more
-    /// than the single pass saves.
+    /// The length above which a value is copied and verified in one pass. For shorter values, the array initializer's
+    /// closure costs more than the single pass saves.
     private static let singlePassThreshold = 2 << 10
 }

@@ -1,8 +1,8 @@
 /// The transaction record: one member's list of a partition's transactions in progress (rule 12 in
 /// docs/maintainers/protocol.md).
 ///
-/// It is chosen (committed) by the same rules as any other record, which also commits every transaction that it lists.
-/// It is not a key, so it is never listed, counted or copied.
+/// The transaction record is chosen (committed) by the same rules as any other record, and choosing it commits every
+/// transaction that it lists. It is not a key, so it is never listed, counted or copied.
 public struct Register: Hashable, Sendable {
     /// The version that a key had when the transaction began, or `.zero` if the key had no value.
     public struct Expectation: Hashable, Sendable {

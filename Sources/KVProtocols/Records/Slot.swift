@@ -7,7 +7,7 @@ public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
 
     public init(rawValue: UInt16) { self.rawValue = rawValue }
 
-    /// O(key length).
+    /// Computes the slot of a key. O(key length).
     public init(of key: Key) {
         let tag = Slot.tag(of: key.bytes)
         rawValue = Slot.crc16(key.bytes[tag]) % UInt16(Slot.count)

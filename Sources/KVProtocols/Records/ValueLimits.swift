@@ -6,7 +6,7 @@ package struct ValueLimits: Hashable, Sendable {
     package static let standard: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
 
     package let ordinary: Int
-    /// At least `ordinary`.
+    /// The limit for Redis records, which is at least `ordinary`.
     package let redis: Int
 
     package init(ordinary: Int, redis: Int) {
@@ -23,7 +23,7 @@ package struct ValueLimits: Hashable, Sendable {
         keys.contains { limit(for: $0.bytes) > ordinary } ? redis : ordinary
     }
 
-    /// `{NAME}SPACE/` or `{NAME}!`, as in docs/maintainers/redis-internals.md.
+    /// Whether the key starts with `{NAME}SPACE/` or `{NAME}!`, as in docs/maintainers/redis-internals.md.
     private static func isRedisRecord(_ key: [UInt8]) -> Bool {
         let name: ArraySlice<UInt8> = key.dropFirst().prefix {
             $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")

@@ -30,8 +30,8 @@ package struct AuditRecord: Hashable, Sendable, Codable {
         case unknown
     }
 
-    /// Whether applications and scripts may perform the action arbitrarily often. Such records never evict other
-    /// records.
+    /// Whether applications and scripts may perform the action arbitrarily often. Records of such actions never evict
+    /// other records.
     package static func isRoutine(_ action: String) -> Bool {
         ["keys.delete_prefix", "redis.flushall", "redis.flushdb"].contains(action) || action.hasPrefix("snapshot.")
     }
@@ -63,6 +63,6 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 }
 
 extension ClusterLevel {
-    /// The first level at which a controller can, after a rollback, read stored events of a kind that it does not know.
+    /// The first level at which a controller can read stored events of an unknown kind, as it must after a rollback.
     package static let auditEvents = 7
 }

@@ -26,17 +26,18 @@ package struct Credential: Hashable, Sendable {
 package enum Standing: Comparable, Sendable {
     /// The certificate is older than the one with which the current node of that name joined.
     case superseded
-    /// A removed node, or a withdrawn or expired invitation. Only the controller remembers these.
+    /// A removed node, or a withdrawn or expired invitation. Only the controller keeps track of removals and
+    /// invitations.
     case barred
     /// An unused invitation, or a node that is unknown to the receiver.
     case unknown
-    /// Not in the map, but the operator has named it, usually in the configuration file.
+    /// A node that is not in the map, but that the operator has named, usually in the configuration file.
     case configured
     case member
 
     package enum Action: Sendable {
-        /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning member must need no
-        /// higher permission than this.
+        /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning member must be able
+        /// to rejoin with only this permission.
         case apply
         /// Be trusted when reporting the cluster's state and the controller's address.
         case testify

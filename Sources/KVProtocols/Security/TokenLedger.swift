@@ -1,7 +1,7 @@
 /// The access tokens of a cluster, as hashes. Every process keeps a replica.
 ///
-/// Merging is commutative, associative and idempotent, and a revocation is permanent. So replicas converge without an
-/// authoritative copy, and no outdated replica or token file can restore a revoked token.
+/// Merging is commutative, associative and idempotent, and a revocation is permanent. Replicas therefore converge
+/// without an authoritative copy, and no outdated replica or token file can restore a revoked token.
 package struct TokenLedger: Hashable, Sendable, Codable {
     package struct Token: Hashable, Sendable, Codable {
         package var name: String
@@ -11,7 +11,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         package var rights: String
         /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String
-        /// Incremented when the permissions are edited.
+        /// The number of times that the permissions have been edited.
         package var revision: UInt32 = 0
 
         package init(name: String, sha256: String, rights: String, prefix: String) {
@@ -21,10 +21,10 @@ package struct TokenLedger: Hashable, Sendable, Codable {
             self.prefix = prefix
         }
 
-        /// The form in which a revocation is stored.
+        /// The prefix of the hash that a revocation stores.
         package var fingerprint: String { String(sha256.prefix(16)) }
 
-        /// Between conflicting edits of one revision, the narrower permissions take precedence.
+        /// The sort key that resolves conflicting edits. Within one revision, the narrower permissions take precedence.
         fileprivate var precedence: (UInt32, Int, Int, String, String, String) {
             (revision, ["admin", "write", "read"].firstIndex(of: rights) ?? 3, prefix.utf8.count, prefix, name, rights)
         }
@@ -61,7 +61,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
             revoked: try container.decode([String].self, forKey: .revoked))
     }
 
-    /// An upper bound on the size of the entries as JSON, in bytes. A revocation always reduces it.
+    /// An upper bound on the size of the entries as JSON, in bytes. A revocation always reduces the size.
     package var size: Int {
         let texts = tokens.flatMap { [$0.name, $0.sha256, $0.rights] } + revoked
         var size = 0
@@ -88,7 +88,7 @@ package struct TokenReport: Hashable, Sendable, Codable {
     package var digest: String?
     /// Whether the ledger would survive a restart.
     package var saved: Bool
-    /// The process's ledger, present if it has entries that the controller's ledger lacked.
+    /// The process's ledger. Present if it has entries that the controller's ledger lacked.
     package var ledger: TokenLedger?
 
     package init(digest: String?, saved: Bool, ledger: TokenLedger?) {

@@ -1,10 +1,10 @@
 /// Computes the free space of a file system in the same way for the backends, the node and the tools.
 package enum FreeBytes {
-    /// The value for a file system without a fixed size, such as ramfs or an unlimited tmpfs. Only a failed write
-    /// reveals that it is full.
+    /// The free space that is reported for a file system without a fixed size, such as ramfs or an unlimited tmpfs.
+    /// Only a failed write reveals that such a file system is full.
     package static let unlimited: UInt64 = 1 << 50
 
-    /// The arguments are `f_blocks`, `f_bavail` and `f_frsize` of `statvfs`.
+    /// Returns the free space in bytes. The arguments are `f_blocks`, `f_bavail` and `f_frsize` of `statvfs`.
     package static func of(blocks: some BinaryInteger, available: some BinaryInteger, blockSize: some BinaryInteger)
         -> UInt64
     {

@@ -4,7 +4,7 @@ public struct OptionDeclaration: Hashable, Sendable {
     /// The values that an option accepts.
     public enum Kind: Hashable, Sendable {
         case integer(ClosedRange<Int64>)
-        /// Also accepts integers.
+        /// A floating-point number or an integer.
         case number(ClosedRange<Double>)
         case boolean
         /// Any string.
@@ -102,7 +102,8 @@ extension [OptionDeclaration] {
 }
 
 extension OptionDeclaration.Kind {
-    /// Parses the text form in which a plugin receives an option; `nil` if it has another type. Ignores the range.
+    /// Parses the text form in which a plugin receives an option; `nil` if the text is not of this type. Ignores the
+    /// range.
     public func parse(_ text: String) -> OptionValue? {
         switch self {
         case .integer: Int64(text).map(OptionValue.integer)

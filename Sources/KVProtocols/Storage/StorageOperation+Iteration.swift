@@ -6,9 +6,9 @@ public struct OperationInPlace: ~Copyable {
 extension [StorageOperation] {
     /// Passes every operation to `body`, in order, without copying it.
     ///
-    /// Use it in backends that do little work per operation. A `for`-`in` loop copies an operation for each call that
-    /// takes it, which retains and releases four references. That costs about as much as appending a short record in
-    /// LMDB.
+    /// Use this method in backends that do little work per operation. A `for`-`in` loop copies an operation each time
+    /// it is passed to a function, which retains and releases four references. That costs about as much as appending a
+    /// short record in LMDB.
     @inlinable
     public func forEachInPlace<Failure: Error>(
         _ body: (borrowing OperationInPlace) throws(Failure) -> Void

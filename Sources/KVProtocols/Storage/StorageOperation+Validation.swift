@@ -16,8 +16,8 @@ extension StorageOperation {
         for operation in batch { try operation.check(partitions: partitions, maximumValueLength: maximumValueLength) }
     }
 
-    /// Checks only lengths, and builds error messages in other functions, so that a loop over it needs no reference
-    /// counting.
+    /// Implements `validate`. It checks only lengths, and builds error messages in other functions, so that a loop that
+    /// calls it needs no reference counting.
     @inline(__always)
     private func check(partitions: Int, maximumValueLength: Int) throws(StorageError) {
         switch self {

@@ -30,7 +30,8 @@ package struct StoreOwnership {
         self.partitions = partitions
     }
 
-    /// Writes nothing. Cost: a few lookups, and one short scan of each partition if the store records no owner.
+    /// Inspects the store without writing to it. Cost: a few lookups, and one short scan of each partition if the store
+    /// records no owner.
     package func content() throws(StorageError) -> Content {
         if let checkpoint = try backend.metadata(.node, Self.checkpointName) {
             return Content(owner: try Self.identity(in: checkpoint.dropFirst(9)), hasServed: true, isEmpty: false)
@@ -69,15 +70,15 @@ package struct StoreOwnership {
         return found
     }
 
-    /// Like `check`, and then durably records the owner. If several directories claim a store concurrently, at most one
+    /// Runs `check`, and then durably records the owner. If several directories claim a store concurrently, at most one
     /// succeeds.
     ///
-    /// A backend has no compare-and-swap, so this uses Lamport's splitter. A claimant writes its identity as the last
-    /// arrival, fails if the door record is already set, and otherwise sets it. It wins if it is still the last
-    /// arrival. Both records are kept, to stop a slower claimant.
+    /// A backend has no compare-and-swap, so this uses Lamport's splitter. A claimant first writes its identity to the
+    /// arrival record. It fails if the door record is already set, and otherwise sets the door record. It wins if the
+    /// arrival record still holds its identity. Both records are kept, to stop a slower claimant.
     package func claim(for identity: UInt64, adoptsData: Bool = false) throws(StorageError) {
         guard try check(for: identity, adoptsData: adoptsData).owner == nil else { return }
-        // If a crash interrupted this claim after it had set the door, resume at the final check.
+        // If a crash interrupted this claim after the door record was set, resume at the final check.
         if try self.identity(named: Self.doorName) != identity {
             try write(identity, to: Self.arrivalName)
             guard try self.identity(named: Self.doorName) == nil else { throw Self.contested }

@@ -2,10 +2,10 @@
 package protocol UpgradableBackend: StorageBackend {
     /// Enables the disk formats of a `ClusterLevel`. A store that is small enough to rewrite quickly migrates
     /// immediately, atomically and durably. A larger store keeps its format until it is compacted. The threading rules
-    /// and errors are those of `apply`.
+    /// and errors are the same as for `apply`.
     func permitFormats(of level: Int) throws(StorageError)
 
     /// Whether a permitted format would make the current data significantly smaller or faster to store. Like
-    /// `statistics`, it is cheap and can be read from any thread.
+    /// `statistics`, this property is cheap and can be read from any thread.
     var gainsFromMigration: Bool { get }
 }

@@ -82,8 +82,8 @@ public struct CRC32C: Sendable {
 
     #if arch(x86_64)
     private static let folds = kv_crc32c_folds() != 0
-    /// The minimum length for folding, because lanes are as fast on shorter input. `kv_crc32c_fold` requires at least
-    /// 64.
+    /// The minimum length for folding, because parallel lanes are just as fast on shorter input. `kv_crc32c_fold`
+    /// requires at least 64 bytes.
     private static let minimumFoldLength = 128
 
     /// Four tables of 256 entries for long lanes, then four for short lanes. Table k maps byte k of a state to its

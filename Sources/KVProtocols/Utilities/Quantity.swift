@@ -55,7 +55,7 @@ package enum Quantity {
         return total
     }
 
-    /// Parses `100`, `4KiB` or `1.5MiB`; `nil` unless that is a whole number of bytes.
+    /// Parses `100`, `4KiB` or `1.5MiB`; `nil` unless the result is a whole number of bytes.
     package static func bytes(_ text: some StringProtocol) -> Int? {
         let digits: String = String(text.prefix(while: isDigit))
         let unit: String = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()

@@ -6,7 +6,8 @@
 package enum SHA256 {
     package static let byteCount = 32
 
-    /// The 32-byte digest. Servers compute one for each request with a token, which takes under 2 µs.
+    /// Returns the 32-byte digest, which takes under 2 µs for a token. Servers compute a digest for each request that
+    /// has a token.
     package static func digest(_ message: [UInt8]) -> [UInt8] {
         var padded = message
         padded.reserveCapacity(message.count + 72)
@@ -38,14 +39,15 @@ package enum SHA256 {
         }
     }
 
-    /// 64 lower-case hexadecimal digits.
+    /// Returns the digest as 64 lowercase hexadecimal digits.
     package static func hexadecimal(_ message: [UInt8]) -> String {
         let digits = Array("0123456789abcdef".utf8)
         return String(
             decoding: digest(message).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 0xF)]] }, as: UTF8.self)
     }
 
-    /// - Parameter schedule: begins with the block's 16 words.
+    /// Runs the compression function on one block.
+    /// - Parameter schedule: the message schedule, which must begin with the block's 16 words.
     private static func compress(
         _ state: inout [UInt32], _ schedule: UnsafeMutableBufferPointer<UInt32>,
         _ constants: UnsafeBufferPointer<UInt32>

@@ -1,7 +1,8 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Each step checks one rule and relies only on earlier steps, so that the first failure identifies the mistake.
+    /// The basic cases. Each step checks one rule and relies only on earlier steps, so that the first failure
+    /// identifies the mistake.
     static let basicCases: [ConformanceCase] = [
         ConformanceCase("a key is written, read, replaced and deleted", body: checkOneKey),
         ConformanceCase("a scan begins, continues and ends where it should", body: checkScans),
@@ -73,7 +74,7 @@ extension ConformanceSuite {
         try store.withLikelyCause(.sharedBuffer) { try Threads.run(readers) }
     }
 
-    /// Returns the keys, which are in one partition.
+    /// Writes one batch of records to a single partition, and returns their keys.
     private static func writeBatch(_ store: ConformanceStore, records: Int, bytes: Int) throws -> [Key] {
         let keys: [Key] = try (0..<records).map { try Key("{t}\(100_000 + $0)") }
         let partition: PartitionID = keys[0].partition
@@ -87,7 +88,8 @@ extension ConformanceSuite {
         return keys
     }
 
-    /// A backend without transactions has no reason to limit a batch, and could take minutes for this one.
+    /// Writes the largest batch that a node sends. Outside the long suite, a backend without atomic batches gets a
+    /// small batch, because it has no reason to limit a batch's size and could take minutes.
     private static func checkLargestBatch(_ store: ConformanceStore) throws {
         let growth: Int = store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendLoad.urgentGrowth : 1
         let records: Int = growth == 1 ? 1_000 : BackendLoad.batchOperations * growth

@@ -64,8 +64,9 @@ extension ConformanceSuite {
         },
     ]
 
-    /// Only a batch whose `apply` has returned must stay visible. An LMDB reader that is preempted as it begins can see
-    /// a commit before it is published, and the previous commit in its next transaction.
+    /// Checks that reads see the last applied round or a later one. Only a batch whose `apply` has returned must stay
+    /// visible: an LMDB reader that is preempted as it begins can see a commit before that commit is published, and
+    /// then see the previous commit in its next transaction.
     /// - Parameter applied: the last round whose `apply` has returned.
     private static func observe(_ backend: any StorageBackend, _ keys: [Key], applied: () -> UInt64) throws {
         func check(_ key: Key, after round: UInt64, _ version: Version?) throws {

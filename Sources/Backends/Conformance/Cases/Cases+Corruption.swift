@@ -40,7 +40,7 @@ extension ConformanceSuite {
     ]
 }
 
-/// Fills a store, closes it and truncates one file. A worker then checks how the backend handles that.
+/// Fills a store, closes it and truncates one file. A worker then checks how the backend handles the truncated file.
 private struct TruncatedFiles {
     let store: ConformanceStore
     private let scratch: ScratchDirectory

@@ -57,7 +57,8 @@ extension ConformanceSuite {
         try expectRepair(of: key, store)
     }
 
-    /// The other record may be unreadable too, but must not be wrong or missing.
+    /// Checks that `key` is reported as corrupt by a backend with block checksums. The record of `other` may be
+    /// unreadable too, but must not be wrong or missing.
     private static func expectCorruptBlock(of key: Key, beside other: Key, _ store: ConformanceStore) throws {
         try store.expect(.damaged, "read") { _ = try store.read(key) }
         try store.toleratingBlockCorruption {

@@ -17,7 +17,8 @@ extension ConformanceSuite {
             }
         },
         ConformanceCase("random calls get the answers that a reference in memory gives") { store in
-            // Each script opens a new store. If the data is outside the directory, that may be this same store.
+            // Each script opens a new store. If the backend keeps its data outside its directory, the new store may be
+            // the same as this one, so close this store first.
             try store.backend.close()
             let rounds = store.suite.isLong ? 200 : 6
             for round in 0..<UInt64(rounds) {
@@ -37,7 +38,8 @@ extension ConformanceSuite {
         for number in 1...batches {
             try store.backend.apply(history.nextBatch())
             if store.backend.capabilities.durable, history.choice(below: 12) == 0 { try store.reopen() }
-            // Each round checks a few keys, and some check everything, so that a difference is found near its cause.
+            // Every round checks a few keys, and every tenth round checks everything, so that a difference is found
+            // near its cause.
             for _ in 0..<5 {
                 let key = history.keys[history.choice(below: history.keys.count)]
                 try store.expectEqual(store.read(key), history.records[key], "batch \(number): \(key)")

@@ -2,7 +2,7 @@ import CTrace
 import Glibc
 
 extension FileTree {
-    /// Copies the contents of a directory into an empty one: files, subdirectories and extended attributes.
+    /// Copies the contents of a directory into an empty directory: files, subdirectories and extended attributes.
     static func copy(_ source: String, to target: String) throws {
         for name in names(source) {
             let (from, to) = ("\(source)/\(name)", "\(target)/\(name)")
@@ -38,7 +38,6 @@ extension FileTree {
         }
     }
 
-    /// Truncates a file.
     static func truncate(_ path: String, to length: Int) throws {
         let code = Glibc.truncate(path, off_t(length))
         guard code == 0 else { throw failure(path) }

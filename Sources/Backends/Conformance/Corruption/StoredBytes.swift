@@ -3,9 +3,8 @@ public import KVProtocols
 
 /// Corrupts stored values by editing a backend's files directly. The files must contain the value unencoded.
 public enum StoredBytes {
-    /// Flips one bit in the middle of every occurrence of `value` in the files below `directory`. It changes all
-    /// occurrences because a backend may keep older copies of a page. This is the suite's default way to corrupt a
-    /// record.
+    /// Flips one bit in the middle of every occurrence of `value` in the files below `directory`. All occurrences are
+    /// changed because a backend may keep older copies of a page. This is the suite's default way to corrupt a record.
     /// - Throws: `ConformanceSkip` if the value does not occur, for example because the backend compresses it.
     @Sendable
     public static func flipBit(_ directory: String, _ key: Key, _ value: [UInt8]) throws {

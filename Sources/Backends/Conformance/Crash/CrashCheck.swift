@@ -7,7 +7,7 @@ struct CrashCheck {
     let model: CrashModel
     let workload: Workload
     private let keys: [Key]
-    /// The state before each batch, and after the last.
+    /// The expected state before each batch, and after the last batch.
     private let states: [ReferenceState]
 
     init(_ factory: BackendFactory, _ options: [String: OptionValue], _ model: CrashModel, _ workload: Workload) {
@@ -23,6 +23,7 @@ struct CrashCheck {
         }
     }
 
+    /// Writes the disk image of `state` to `directory`, then opens and checks the store.
     /// - Throws: a `ConformanceFailure` that describes the moment of the power cut, the resulting state and the
     ///   violation.
     func check(_ state: CrashState, in directory: String) throws {
@@ -56,7 +57,7 @@ struct CrashCheck {
         try ReferenceState(reading: backend, keys: keys, names: Workload.names)
     }
 
-    /// The state that must have survived, and the interrupted batch, parts of which may have survived too.
+    /// The state that must survive a power cut at `moment`, and the interrupted batch, parts of which may survive too.
     private func promise(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
         let begun = model.begun(at: moment)
         guard let shown = model.shown(at: moment) else {
@@ -67,7 +68,7 @@ struct CrashCheck {
         return (before, begun == nil ? nil : workload.secondLife)
     }
 
-    /// Checks that the content that the second worker read after the kill is a state that the first worker had stored.
+    /// Checks that the second worker, after the kill, read a state that the first worker had stored.
     func checkShown(isAtomic: Bool) throws {
         guard let moment = model.moments.first(where: { model.shown(at: $0) != nil }),
             let shown = model.shown(at: moment)
@@ -76,8 +77,9 @@ struct CrashCheck {
         try compare(found, promise(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
+    /// Checks `found` against the state that must have survived and the interrupted batch.
     /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
-    ///   were lost. In that case, any subset of a non-atomic batch may be present.
+    ///   directory were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(
         _ found: ReferenceState, _ promise: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
         hasOutOfOrderLoss: Bool

@@ -2,19 +2,20 @@
 ///
 /// Writes that a barrier (sync) covers survive. Any combination of the other changes to content, lengths and attributes
 /// may be lost, and a write may be torn. Changes to directory entries keep their order, as on a journaling file system:
-/// a prefix of them survives, which includes at least those whose directory was synced.
+/// a prefix of them survives, and that prefix includes at least the changes whose directory was synced.
 struct CrashModel {
     let trace: DiskTrace
     /// The indexes of the events that change directory entries.
     let names: [Int]
     /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
     private let durableFrom: [Int]
-    /// For each moment, how many of `names` are durable.
+    /// For each moment, the number of directory entry changes that are durable.
     private let durableNameCounts: [Int]
     /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `shown(at:)`.
     private let progress: [(acknowledged: Int, begun: Int?, shown: Int?)]
 
-    /// A moment is a point between events. Moment n precedes event n, and the last moment follows all events.
+    /// All moments of the trace. A moment is a point between events: moment n precedes event n, and the last moment
+    /// follows all events.
     var moments: ClosedRange<Int> { 0...trace.events.count }
 
     init(_ trace: DiskTrace) {
@@ -54,10 +55,12 @@ struct CrashModel {
 
     func acknowledged(at moment: Int) -> Int { progress[moment].acknowledged }
     func begun(at moment: Int) -> Int? { progress[moment].begun }
-    /// The number of workload operations that the second worker found after a kill; `nil` until it has reported that.
+    /// The number of workload operations that the second worker found after a kill; `nil` until that worker has
+    /// reported the number.
     func shown(at moment: Int) -> Int? { progress[moment].shown }
 
-    /// How many directory entry changes may survive: at least the durable ones, and at most all so far.
+    /// The possible numbers of surviving directory entry changes: at least the durable changes, and at most all changes
+    /// so far.
     func nameCounts(at moment: Int) -> ClosedRange<Int> {
         var low = 0
         var high = names.count
@@ -70,7 +73,7 @@ struct CrashModel {
 
     func isDurable(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
 
-    /// Of the first `count` directory entry changes, those that a power cut can undo, grouped by directory.
+    /// The directory entry changes among the first `count` that a power cut can undo, grouped by directory.
     func unsyncedNames(_ count: Int, at moment: Int) -> [Set<Int>] {
         var directories: [DiskObject: Set<Int>] = [:]
         for index in names[..<count] where !isDurable(index, at: moment) {
@@ -87,7 +90,7 @@ struct CrashModel {
 
     /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
     /// in an order in which they can be created.
-    /// - Parameter lostOutOfOrder: the changes among those that are lost.
+    /// - Parameter lostOutOfOrder: the changes among the first `count` that are lost.
     func tree(
         names count: Int, without lostOutOfOrder: Set<Int> = []
     ) -> (directories: [String], files: [(path: String, file: DiskObject)]) {
@@ -153,8 +156,8 @@ struct CrashState {
     var moment: Int
     /// The number of directory entry changes that survive.
     var names: Int
-    /// The changes among `names` that are lost nevertheless, because their directory was not synced. Some file systems
-    /// preserve the order of entry changes only within a directory.
+    /// The changes among the first `names` that are lost nevertheless, because their directory was not synced. Some
+    /// file systems preserve the order of entry changes only within a directory.
     var lostOutOfOrder: Set<Int> = []
     var lost: Set<Int> = []
     var torn: [Int: Tear] = [:]
@@ -180,8 +183,8 @@ struct CrashState {
         }
     }
 
-    /// The position within a write of a 512-byte sector boundary near its middle; `nil` if the write is within one
-    /// sector.
+    /// The offset, relative to the start of a write, of a 512-byte sector boundary near the write's middle; `nil` if
+    /// the write is within one sector.
     static func cut(_ offset: Int, _ count: Int) -> Int? {
         let border = (offset + count / 2) / 512 * 512
         if border > offset { return border - offset }

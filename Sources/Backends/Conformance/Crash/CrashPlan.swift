@@ -12,17 +12,19 @@ struct CrashPlan {
     /// The first event after the kill, if there was one. Earlier directory entry changes may be lost out of order.
     private let kill: Int
     private var random: SplitMix64
-    /// Signatures for deduplication. States with the same disk image and the same required content are checked once.
+    /// The signatures of the states added so far. States with the same disk image and the same required content are
+    /// checked once.
     private var seen: Set<UInt64> = []
     private var likely: [CrashState] = []
     private var others: [CrashState] = []
 
+    /// Creates a plan for the trace of `model`.
     /// - Parameter secondLife: limits the power cuts to these moments, in which a second worker ran on the files of a
-    ///   killed one. By default, all moments are used.
+    ///   killed worker. By default, all moments are used.
     init(_ model: CrashModel, seed: UInt64, bound: Int, isLong: Bool, secondLife: ClosedRange<Int>? = nil) {
         self.model = model
         self.bound = bound
-        // Later moments come first: among equal disk images, they have the strictest requirements.
+        // Later moments come first, because among equal disk images they have the strictest requirements.
         moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
         kill = secondLife?.lowerBound ?? 0
         maximumEvents = isLong ? 40 : 10
@@ -111,8 +113,8 @@ struct CrashPlan {
         return state
     }
 
-    /// Returns all events, or a random sample that includes the newest, which a backend is most likely to have left
-    /// unsynced.
+    /// Returns all events, or a random sample if there are too many. The sample includes the newest event, which a
+    /// backend is most likely to have left unsynced.
     private mutating func chosen(_ events: [Int]) -> [Int] {
         guard events.count > maximumEvents else { return events }
         var result = Set([events[events.count - 1]])

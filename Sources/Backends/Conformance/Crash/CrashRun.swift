@@ -50,6 +50,7 @@ extension ConformanceSuite {
 
 /// Runs one worker from start to end under an observer.
 enum TracedRun {
+    /// Runs the job, and checks how the worker exited.
     /// - Returns: the worker's marks.
     /// - Throws: `ConformanceFailure` if the worker fails, or exits before finishing its job.
     @discardableResult
@@ -80,7 +81,8 @@ enum TracedRun {
         return result
     }
 
-    /// Safe as `@unchecked Sendable`, because one thread uses it while the other waits for that thread to exit.
+    /// A box that passes a value between two threads. Safe as `@unchecked Sendable`, because one thread uses it while
+    /// the other waits for that thread to exit.
     private final class Unchecked<Value>: @unchecked Sendable {
         var value: Value
         init(_ value: Value) { self.value = value }

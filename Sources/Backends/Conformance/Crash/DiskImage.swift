@@ -5,6 +5,7 @@ import Glibc
 struct DiskImage {
     let model: CrashModel
 
+    /// Writes the files and directories of `state`.
     /// - Parameter directory: an existing, empty directory.
     func write(_ state: CrashState, to directory: String) throws {
         let tree = model.tree(names: state.names, without: state.lostOutOfOrder)

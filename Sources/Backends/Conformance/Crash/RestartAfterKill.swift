@@ -1,9 +1,10 @@
 import KVProtocols
 
-/// Kills a worker before a sync reaches the disk, lets a second worker open its files, and then simulates a power cut.
+/// Kills a worker before a sync reaches the disk, lets a second worker open the same files, and then simulates a power
+/// cut.
 ///
-/// The second worker sees everything that the first one wrote, because it is in the page cache, although none of it may
-/// be on disk. Everything that the second worker reads or acknowledges must survive nevertheless.
+/// The second worker sees everything that the first worker wrote, because that data is in the page cache, although it
+/// may not be on disk. Everything that the second worker reads or acknowledges must survive nevertheless.
 struct RestartAfterKill {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
@@ -60,6 +61,7 @@ struct RestartAfterKill {
         return observer
     }
 
+    /// Kills the first worker at `point`, runs the second worker, and checks the states after power cuts.
     /// - Returns: whether there was anything to check.
     private func check(_ point: FaultPoint) throws -> Bool {
         let observer = try runFirstWorker(killedAt: point.number)

@@ -15,7 +15,7 @@ final class ScratchDirectory {
 
     deinit { FileTree.remove(path) }
 
-    /// Creates an empty subdirectory, replacing any existing one.
+    /// Creates an empty subdirectory, replacing any existing directory of that name.
     func empty(_ name: String) throws -> String {
         let directory = "\(path)/\(name)"
         FileTree.remove(directory)
@@ -25,8 +25,8 @@ final class ScratchDirectory {
         return directory
     }
 
-    /// Creates a scratch directory for data that need not be durable. It is in `/dev/shm` if that is available and the
-    /// backend works there, and otherwise in the suite's temporary directory.
+    /// Creates a scratch directory for data that need not be durable. The directory is in `/dev/shm` if `/dev/shm` is
+    /// available and the backend works there, and otherwise in the suite's temporary directory.
     static func inMemory(for suite: ConformanceSuite) throws -> ScratchDirectory {
         if access("/dev/shm", W_OK) == 0 {
             let directory = try ScratchDirectory(in: "/dev/shm")

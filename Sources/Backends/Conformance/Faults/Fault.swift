@@ -6,7 +6,7 @@ import KVProtocols
 enum FaultKind: String, CaseIterable {
     /// The disk is full: starting at one call, all calls that need space fail until the backend gives up.
     case full
-    /// Like `full`, but half of the first write succeeds.
+    /// Like `full`, but the first failing write is a short write that stores half of its bytes.
     case cutShort
     /// One call fails for lack of space, and the next succeeds.
     case fullOnce
@@ -47,7 +47,7 @@ struct FaultPoint {
     var phase: Mark
     var what: String
 
-    /// A key that groups similar calls, to distinguish rare calls from frequent ones. It consists of the system call,
+    /// A key that groups similar calls, to distinguish rare calls from frequent calls. It consists of the system call,
     /// the directory and the suffix of the file name.
     var similarityKey: String {
         let parts = what.split(separator: "/", omittingEmptySubsequences: false)
@@ -73,7 +73,7 @@ struct FaultPoint {
     }
 }
 
-/// Counts a worker's system calls in its directory that one kind of fault affects, and makes selected calls fail.
+/// Counts the system calls that one kind of fault affects in a worker's data directory, and makes selected calls fail.
 final class FaultObserver: TraceObserver {
     let recorder: DiskRecorder
     private let kind: FaultKind
@@ -103,7 +103,7 @@ final class FaultObserver: TraceObserver {
         guard point.number == target else { return .none }
         injected = point
         // The data of a failed synchronous write is visible but not on disk, as when the device fails after the kernel
-        // has copied it.
+        // has copied the data.
         if kind == .failedSync, recorder.isSync(call) == true { return .failAfterCall(kind.code) }
         isInjecting = kind == .full || kind == .cutShort
         if kind == .cutShort, call.kind == .write || call.kind == .pwrite, call.integer(2) > 1 {
@@ -125,7 +125,8 @@ final class FaultObserver: TraceObserver {
         }
     }
 
-    /// The worker's current step, or `nil` if no fault may be injected, as while it checks the effect of a fault.
+    /// The worker's current step, or `nil` if no fault may be injected, as while the worker checks the effect of a
+    /// fault.
     private var phase: Mark? {
         for event in recorder.trace.events.reversed() {
             guard case .mark(let mark) = event else { continue }
@@ -139,8 +140,8 @@ final class FaultObserver: TraceObserver {
         return nil
     }
 
-    /// The file that a call affects. `FaultPoint.similarityKey` drops the parts that differ between records, so that
-    /// frequent kinds of calls are failed less often than rare ones.
+    /// The file that a call affects. `FaultPoint.similarityKey` drops the parts of the path that differ between
+    /// records, so that frequent kinds of calls do not crowd out rare kinds in the sample.
     private func file(_ call: SystemCall) -> String {
         let place: (directory: DiskObject, name: String)?
         switch call.kind {

@@ -30,7 +30,8 @@ struct FaultSweep {
         guard injected > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
     }
 
-    /// The calls to fail: all if they are within the limit, and otherwise a sample from each group of similar calls.
+    /// The calls to fail: all calls if their number is within the limit, and otherwise a sample from each group of
+    /// similar calls.
     private func chosen(_ observer: FaultObserver) -> [FaultPoint] {
         var points = observer.points
         if kind == .failedSync {
@@ -60,6 +61,7 @@ struct FaultSweep {
             "with \(kind.rawValue) injected into call \(point.number) (\(point.what)) after \"\(point.phase.text)\": "
     }
 
+    /// Runs a worker with a fault at `target`, and checks the backend's response.
     /// - Returns: whether the fault occurred.
     private func judge(_ target: FaultPoint) throws -> Bool {
         let (observer, marks) = try play(target: target.number)

@@ -1,14 +1,14 @@
 import Glibc
 import KVProtocols
 
-/// Holds each sync of a batch until a complete round of reads has run. If reads wait for the sync, both threads block,
-/// which only the worker's own timeout detects.
+/// Pauses each sync of a batch until a complete round of reads has run. If reads wait for the sync, both threads block,
+/// and only the worker's own timeout detects the deadlock.
 final class HoldObserver: TraceObserver {
     private let recorder: DiskRecorder
     private(set) var holds = false
     private var isApplying = false
     private var isRoundNew = false
-    /// Whether one of the worker's threads has failed, in which case the other must be released.
+    /// Whether one of the worker's two threads has failed, in which case the other thread must be released.
     private var hasFailed = false
     /// The number of calls that were held.
     private(set) var count = 0

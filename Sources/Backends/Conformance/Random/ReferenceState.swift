@@ -3,7 +3,7 @@ import KVProtocols
 /// An in-memory model of the backend contract: the content that a backend must have after a sequence of operations.
 struct ReferenceState: Equatable {
     var records: [Key: Record] = [:]
-    /// Scopes without metadata are omitted.
+    /// The metadata by scope and name. Scopes without metadata are omitted.
     var metadata: [MetadataScope: [String: [UInt8]]] = [:]
 
     mutating func apply(_ operation: StorageOperation) {
@@ -44,7 +44,8 @@ struct ReferenceState: Equatable {
         return nil
     }
 
-    /// Whether every record and metadata value matches at least one of `states`, not necessarily the same one.
+    /// Whether every record and metadata value matches at least one of `states`. Different values may match different
+    /// states.
     func isMixture(of states: [ReferenceState]) -> Bool {
         let keys = states.reduce(into: Set(records.keys)) { $0.formUnion($1.records.keys) }
         let scopes = states.reduce(into: Set(metadata.keys)) { $0.formUnion($1.metadata.keys) }

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Shrinks a failing script: removes steps, then operations of batches (delta debugging, Zeller and Hildebrandt, 2002),
-/// then simplifies values, keys and requests, as long as it still fails.
+/// Shrinks a failing script, as long as the script still fails. It first removes steps, then operations of batches
+/// (delta debugging, Zeller and Hildebrandt, 2002), and then simplifies values, keys and requests.
 struct ScriptShrinker {
     private let fails: (OperationScript) -> Bool
     private var runsLeft: Int
@@ -14,7 +14,7 @@ struct ScriptShrinker {
         runsLeft = runs
     }
 
-    /// Returns a failing script that is at most as long as `script`, which must itself fail.
+    /// Returns a failing script that is at most as long as `script`. `script` must fail.
     mutating func shrink(_ script: OperationScript) -> OperationScript {
         var best = script
         while runsLeft > 0 {

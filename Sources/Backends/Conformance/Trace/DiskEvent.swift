@@ -1,5 +1,5 @@
-/// Identifies a file or directory of the traced process. They are numbered in order of appearance, and 0 is the store's
-/// directory.
+/// Identifies a file or directory of the traced process. Objects are numbered in order of appearance, and 0 is the
+/// store's directory.
 typealias DiskObject = Int
 
 /// One change that a traced process made to the files in its directory.
@@ -8,7 +8,7 @@ enum DiskChange {
     case resize(DiskObject, length: Int)
     /// Zeroes `count` bytes at `offset`. The file grows only if `extends` is set.
     case zero(DiskObject, offset: Int, count: Int, extends: Bool)
-    /// `nil` removes the extended attribute.
+    /// Sets an extended attribute, or removes it if `bytes` is `nil`.
     case attribute(DiskObject, name: String, bytes: [UInt8]?)
     case create(in: DiskObject, name: String, DiskObject, isDirectory: Bool)
     case link(in: DiskObject, name: String, DiskObject)
@@ -16,7 +16,7 @@ enum DiskChange {
     /// Swaps the names of two files or directories.
     case exchange(in: DiskObject, name: String, with: DiskObject, otherName: String)
     case remove(in: DiskObject, name: String)
-    /// Makes events before `covers` durable.
+    /// A barrier, which applies to the events before the index `covers` and makes them durable.
     case sync(DiskBarrier, covers: Int)
     case mark(Mark)
 

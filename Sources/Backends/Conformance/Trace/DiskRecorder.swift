@@ -13,7 +13,7 @@ final class DiskRecorder: TraceObserver {
     var ignoresSyncs = false
     /// The name suffixes of files that are mapped for writing and may be lost completely.
     private let rebuildable: [String]
-    /// Objects by inode. An inode is reused after its file is removed, so each maps to its newest object.
+    /// The objects by inode. An inode is reused after its file is removed, so each inode maps to its newest object.
     private var objects: [Identity: DiskObject] = [:]
     private var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
     private var started: [pid_t: Int] = [:]
@@ -44,8 +44,8 @@ final class DiskRecorder: TraceObserver {
         DiskRecorder.identity(Tracee(thread: call.thread).path(of: call.descriptor(index))).flatMap { objects[$0] }
     }
 
-    /// Splits a path argument into its parent directory and its last component. Returns `nil` if the parent is not the
-    /// store's directory or one below it.
+    /// Splits a path argument into its parent directory and its last component. Returns `nil` unless the parent is the
+    /// store's directory or one of its subdirectories.
     func place(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (directory: DiskObject, name: String)? {
         let tracee = Tracee(thread: call.thread)
         var path = tracee.text(at: call.arguments[index])
@@ -129,7 +129,8 @@ final class DiskRecorder: TraceObserver {
         append(.link(in: place.directory, name: place.name, object))
     }
 
-    /// Records a file whose bytes change without a system call.
+    /// Handles a file that is memory-mapped for writing, so that its bytes change without a system call. The trace is
+    /// then incomplete, unless the file is rebuildable.
     func appendMap(of object: DiskObject) {
         let path = trace.paths[object] ?? "?"
         if rebuildable.contains(where: { path.hasSuffix($0) }) { return }

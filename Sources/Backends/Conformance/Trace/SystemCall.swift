@@ -44,6 +44,7 @@ enum Intervention: Equatable {
 /// Observes the system calls of a traced process. Called on the tracer's thread.
 protocol TraceObserver: AnyObject {
     func willEnter(_ call: SystemCall) -> Intervention
+    /// Called when a system call returns.
     /// - Parameter result: the kernel's return value, which is a negated `errno` on failure.
     func didLeave(_ call: SystemCall, result: Int64)
     /// Whether held threads stay stopped; queried after each call.

@@ -74,6 +74,7 @@ final class Tracer {
         precondition(code == 0 || code == ESRCH, "ptrace: \(String(cString: strerror(code)))")
     }
 
+    /// Handles a thread's stop at the entry or exit of a system call.
     /// - Returns: the observer's intervention, if the thread is entering a call.
     @discardableResult
     private func handleCall(_ thread: pid_t) throws -> Intervention {
@@ -116,7 +117,7 @@ final class Tracer {
 struct Tracee {
     let thread: pid_t
 
-    /// - Returns: fewer bytes when the rest is not mapped.
+    /// Reads `count` bytes of the thread's memory, or fewer if the rest is not mapped.
     func bytes(at address: UInt64, count: Int) -> [UInt8] {
         guard count > 0 else { return [] }
         return [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
@@ -127,7 +128,7 @@ struct Tracee {
     /// Reads a NUL-terminated string of at most 4 KiB.
     func text(at address: UInt64) -> String {
         var result: [UInt8] = []
-        // Reads only to the end of each page, as the next one may not be mapped.
+        // Reads only to the end of each page, because the next page may not be mapped.
         while result.count < 4096 {
             let position = address + UInt64(result.count)
             let part = bytes(at: position, count: 4096 - Int(position % 4096))
@@ -162,7 +163,7 @@ struct Tracee {
     /// A path through which the tracer can access the descriptor's file.
     func path(of descriptor: Int32) -> String { "/proc/\(thread)/fd/\(descriptor)" }
 
-    /// Converts a path that the thread uses into one through which the tracer can access the same file.
+    /// Converts a path that the thread uses into a path through which the tracer can access the same file.
     func path(_ path: String, from descriptor: Int32) -> String {
         if path.hasPrefix("/") { return path }
         return (descriptor == AT_FDCWD ? "/proc/\(thread)/cwd" : self.path(of: descriptor)) + "/" + path

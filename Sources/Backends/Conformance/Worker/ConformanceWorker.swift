@@ -1,15 +1,15 @@
 import Glibc
 public import KVProtocols
 
-/// Specifies how to start a worker: a separate process that runs the backend under test. This lets the suite trace its
-/// system calls, inject faults and survive its crashes.
+/// Specifies how to start a worker: a separate process that runs the backend under test. A separate process lets the
+/// suite trace the backend's system calls, inject faults and survive the backend's crashes.
 ///
 /// Any executable can be a worker if its `main` begins with `ConformanceWorker.runIfAsked(CommandLine.arguments,
-/// factories)`. Usually it is the same executable that runs the suite.
+/// factories)`. Usually the worker is the same executable that runs the suite.
 public struct ConformanceWorker: Sendable {
     /// The path of the executable.
     public let executable: String
-    /// The arguments that precede the worker's own.
+    /// The arguments that precede the worker job's arguments.
     public let arguments: [String]
     /// The time in which the process must reach `runIfAsked`, in seconds.
     package var startTimeoutSeconds: Int32 = 30

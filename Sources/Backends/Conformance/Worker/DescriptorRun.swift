@@ -23,8 +23,8 @@ struct DescriptorRun {
         Mark.finished.write()
     }
 
-    /// Opens the backend with only `spare` free descriptors and applies one batch, then repeats that with the original
-    /// limit.
+    /// Opens the backend with only `spare` free descriptors and applies one batch, then repeats both steps with the
+    /// original limit.
     private func step(
         _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ original: rlimit,
         _ refusals: inout Int

@@ -54,6 +54,7 @@ struct FaultRun {
         Mark.finished.write()
     }
 
+    /// Applies one batch, and writes marks before and after.
     /// - Returns: the error if the batch was rejected, or `nil` if it was acknowledged.
     private func apply(
         _ number: Int, _ batch: [StorageOperation], _ backend: any StorageBackend
@@ -70,8 +71,8 @@ struct FaultRun {
         }
     }
 
-    /// Checks the state after a rejected batch, once the fault has cleared. It must be one of `states`. A poisoned
-    /// store is reopened first.
+    /// Checks the store after a rejected batch, once the fault has cleared. Its content must be one of `states`. A
+    /// poisoned store is reopened first.
     private func checkAfterRefusal(
         _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ what: String
     ) throws -> any StorageBackend {
@@ -131,7 +132,7 @@ struct FaultRun {
 
     // MARK: Steps that may fail once
 
-    /// Opens the store. That may throw during a fault, but a retry must succeed.
+    /// Opens the store. Opening may throw during a fault, but a retry must succeed.
     private func open() throws -> any StorageBackend {
         for attempt in 1... {
             do {
@@ -155,7 +156,7 @@ struct FaultRun {
         Mark.closed.write()
     }
 
-    /// Reads while faults may be injected, when errors are acceptable but wrong results are not. After an error, reads
+    /// Reads while faults may be injected. Errors are acceptable, but wrong results are not. After an error, reads
     /// again without faults.
     private func read(_ backend: any StorageBackend, expecting states: [ReferenceState], _ what: String) throws {
         Mark.reading.write()

@@ -6,7 +6,7 @@ struct InspectionRun {
     let job: WorkerJob
     let factory: BackendFactory
 
-    /// Throws if the backend returns a wrong record, or lacks a record although newer ones are present.
+    /// Throws if the backend returns a wrong record, or lacks a record although newer records are present.
     func run() throws {
         defer { Mark.finished.write() }
         let workload = Workload(seed: job.seed, isLong: job.isLong)

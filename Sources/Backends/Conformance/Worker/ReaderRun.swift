@@ -38,7 +38,8 @@ struct ReaderRun {
         Mark.finished.write()
     }
 
-    /// Writes a `failed` mark as soon as `body` throws, because the other thread may be waiting for this one.
+    /// Runs `body`, and writes a `failed` mark as soon as it throws, because the other thread may be waiting for this
+    /// thread.
     private static func marked(_ body: () throws -> Void) throws {
         do {
             try body()
@@ -48,8 +49,8 @@ struct ReaderRun {
         }
     }
 
-    /// Restarts the alarm, which terminates the process if this round blocks on the disk. The total time depends on the
-    /// machine, so its limit only detects batches that never finish.
+    /// Restarts the alarm, which terminates the process if this round blocks on the disk. The total run time depends on
+    /// the machine, so the limit on the total only detects batches that never finish.
     private static func beginRound(after duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.timeoutSeconds)) else {
             throw ConformanceFailure(

@@ -3,7 +3,7 @@ import KVProtocols
 /// A worker's task, which is passed as command-line arguments.
 struct WorkerJob {
     enum Kind: String {
-        /// Applies the batches of a workload and marks each one that was acknowledged.
+        /// Applies the batches of a workload, and writes a mark for each acknowledged batch.
         case workload
         /// Opens the files of a killed worker, reads them, and applies one more batch.
         case secondLife
@@ -35,7 +35,8 @@ struct WorkerJob {
             + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.text($0.value))" }
     }
 
-    /// - Parameter arguments: the arguments after `word`.
+    /// Parses a job from the command line.
+    /// - Parameter arguments: the arguments after `WorkerJob.word`.
     init?(_ arguments: [String]) {
         guard arguments.count >= 5, let kind = Kind(rawValue: arguments[0]), let seed = UInt64(arguments[3]) else {
             return nil

@@ -16,13 +16,13 @@ struct WorkerExit: CustomStringConvertible {
     }
 }
 
-/// A worker process, which waits for `startJob` before it starts its job. It writes marks to descriptor 3: one before
-/// each step, and one with the step's result.
+/// A worker process, which waits for `startJob` before it starts its job. It writes marks (progress messages) to
+/// descriptor 3: one before each step, and one with the step's result.
 final class WorkerProcess {
     static let markDescriptor: Int32 = 3
 
-    /// Held while a process is spawned. Until its executable starts, the child has duplicates of all descriptors of
-    /// this process, so it keeps the locks of any stores that are closed during that time.
+    /// The lock that is held while a process is spawned. Until its executable starts, the child has duplicates of all
+    /// of this process's descriptors, so the child keeps the locks of any stores that are closed during that time.
     fileprivate static let starting = Mutex<Void>(())
 
     let process: pid_t
@@ -30,6 +30,7 @@ final class WorkerProcess {
     private let marks: String
     private let errorsPath: String
 
+    /// Spawns the worker, and waits until it has started.
     /// - Parameter scratch: a base path, to which `.marks` and `.errors` are appended for the worker's output files.
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
         marks = scratch + ".marks"
@@ -77,8 +78,8 @@ final class WorkerProcess {
         gate = ends[1]
     }
 
-    /// Waits for the worker's first byte, because its duplicated descriptors may still exist when `posix_spawn`
-    /// returns.
+    /// Waits for the worker's first byte, because the worker's duplicates of this process's descriptors may still exist
+    /// when `posix_spawn` returns.
     /// - Returns: whether the byte arrived before the timeout and before the worker exited.
     private static func awaitStartup(_ gate: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
@@ -105,7 +106,7 @@ final class WorkerProcess {
     /// Lets the worker begin its job.
     func startJob() {
         var byte: UInt8 = 1
-        // If the worker has already exited, the code that waits for it detects that.
+        // Ignore errors: if the worker has already exited, the code that waits for the worker detects the exit.
         _ = send(gate, &byte, 1, Int32(MSG_NOSIGNAL))
     }
 
@@ -138,6 +139,7 @@ final class WorkerProcess {
 }
 
 extension ConformanceWorker {
-    /// Waits until no starting worker still holds the lock of a store that was closed before this call.
+    /// Waits for workers that are being spawned, so that none still holds the lock of a store that was closed before
+    /// this call.
     package static func awaitStarts() { WorkerProcess.starting.withLock { _ in } }
 }

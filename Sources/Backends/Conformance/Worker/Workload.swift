@@ -15,7 +15,8 @@ struct Workload {
     private var random: SplitMix64
     private var sequence: UInt64 = 0
 
-    /// - Parameter isLong: adds many random batches after the fixed ones.
+    /// Generates the batches.
+    /// - Parameter isLong: adds many random batches after the fixed batches.
     init(seed: UInt64, isLong: Bool) {
         random = SplitMix64(seed: seed)
         addFixedBatches()
