@@ -27,9 +27,9 @@ public protocol ByteStore: Sendable {
 
     /// Opens the store, or creates it if the directory is empty.
     ///
-    /// The directory exists and belongs to the store alone. It may be moved or deleted while the store is closed. Its
-    /// files have been synced, and so are the names that this call creates. A crash during creation needs no handling,
-    /// because the directory gets its final name only afterwards.
+    /// The directory exists and belongs to the store alone. It may be moved or deleted while the store is closed. The
+    /// caller syncs the existing files before this call, and the new directory entries after it. A crash during
+    /// creation needs no handling, because the directory gets its final name only afterwards.
     /// - Parameters:
     ///   - directory: an existing directory for the store's files.
     ///   - options: a valid value for every declared option, with the defaults filled in.
@@ -38,26 +38,28 @@ public protocol ByteStore: Sendable {
     /// Calls `found` once with the key's value, or not at all if the key is absent.
     func read(_ key: Bytes, found: (Bytes) -> Void) throws
 
-    /// Calls `visit` in ascending order for the keys from `start` on, including `start`, until it returns `false`.
-    /// `start` is never empty, `visit` does not call the store, and the keys need not come from one snapshot.
+    /// Calls `visit` for each key that is greater than or equal to `start`, in ascending order, until `visit` returns
+    /// `false`. `start` is never empty, `visit` does not call the store, and the keys need not come from one snapshot.
     func scan(from start: Bytes, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws
 
     /// Applies all changes or none, and returns only when they would survive a power failure.
-    /// - Parameter batch: in ascending order, with each key once. A `nil` value deletes the key, which may be absent. A
-    ///   batch has up to about 160,000 changes, except that one that drops a partition deletes all of its keys.
+    /// - Parameter batch: the changes in ascending key order, with each key once. A `nil` value deletes the key, which
+    ///   may be absent. A batch has up to about 160,000 changes, unless it drops a partition: then it deletes all of
+    ///   that partition's keys.
     func write(_ batch: [(key: Bytes, value: Bytes?)]) throws
 
-    /// How many bytes in the store's files are free for later writes. It may be an estimate, and runs like a `read`,
-    /// about once a second. A node on a full disk counts them as free space. Default: 0.
+    /// The number of bytes in the store's files that are free for later writes, or an estimate. A node on a full disk
+    /// counts these bytes as free space. Called about once a second, under the same threading rules as `read`. Default:
+    /// 0.
     func reusableBytes() throws -> Int
 
-    /// The size in bytes of the data that the store keeps outside its directory. It may be an estimate, and runs like
-    /// a `read`, about once a second. Default: 0.
+    /// The size in bytes of the data that the store keeps outside its directory, or an estimate. Called about once a
+    /// second, under the same threading rules as `read`. Default: 0.
     func externalBytes() throws -> Int
 
-    /// Durably deletes all data that the store keeps outside its directory. Only `close` follows, and then the
-    /// directory is deleted. It is called for the copy that a conversion has replaced, and by `kv backend verify`.
-    /// Default: nothing.
+    /// Durably deletes all data that the store keeps outside its directory. The only later call is `close`, and then
+    /// the directory is deleted. Called for the old store after a conversion to another backend, and by
+    /// `kv backend verify`. Default: does nothing.
     func deleteExternalData() throws
 
     /// Releases the store's resources. The data stays.
@@ -71,7 +73,7 @@ extension ByteStore {
     public func externalBytes() throws -> Int { 0 }
     public func deleteExternalData() throws {}
 
-    /// The backend, for `Server` and `ConformanceSuite`. It keeps the store in a subdirectory called `name`.
+    /// The backend's factory, for `Server` and `ConformanceSuite`. The store is kept in a subdirectory called `name`.
     public static var factory: BackendFactory {
         let definition = ByteStoreDefinition(Self.self)
         return BackendFactory(type: name, summary: summary, declaring: options) { context throws(StorageError) in
@@ -84,8 +86,8 @@ extension ByteStore {
 
 /// Opens one type of `ByteStore`, for its factory or for its plugin table.
 package struct ByteStoreDefinition: Sendable {
-    /// Every store gets the smallest value limit and the weakest guarantee about corruption, so its author does not
-    /// have to declare any capabilities. The node splits longer values.
+    /// The capabilities of every `ByteStore`: the smallest value limit and the weakest guarantee about corruption, so
+    /// that authors need not declare any. The node splits longer values.
     package static var capabilities: BackendCapabilities {
         var capabilities = BackendCapabilities(
             atomicBatches: true, durable: true, orderedScan: true,

@@ -1,10 +1,11 @@
 import KVProtocols
 import Synchronization
 
-/// Keeps all maps of a `RawStore` in one `ByteStore`, and counts its records.
+/// Keeps all maps of a `RawStore` in one `ByteStore`, and counts the records.
 ///
-/// A stored key is a space (1 for records, 2 for metadata), a big-endian u16 partition (65535 for the node) and the
-/// key. The key of a single zero byte holds the count: a little-endian u64 and its complement.
+/// A stored key consists of a key space (1 for records, 2 for metadata), a big-endian u16 partition (65535 for the
+/// node) and the original key. The record count is stored under a key that is a single zero byte, as a little-endian
+/// u64 followed by its complement.
 final class OrderedStore: RawStore {
     private static let countKey: [UInt8] = [0]
 
@@ -20,7 +21,7 @@ final class OrderedStore: RawStore {
             let known = if let stored = try storedCount() { stored } else { try countRecords() }
             count.store(known, ordering: .relaxed)
         } catch  where error.code == .damaged {
-            // The count may be an estimate, and the other records may still be readable.
+            // The store opens anyway: the count need not be exact, and the other records may still be readable.
         } catch {
             try close()
             throw error
@@ -136,7 +137,7 @@ final class OrderedStore: RawStore {
             bytesReusable: min(size, UInt64(clamping: reusable)))
     }
 
-    /// `nil` if the count is absent or corrupt.
+    /// Reads the stored record count. Returns `nil` if it is absent or corrupt.
     private func storedCount() throws(StorageError) -> Int? {
         var count: Int?
         try scan(from: Self.countKey, prefix: Self.countKey) { _, value in

@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// Collects one page from the scan of a `RawStore`, and checks that the store keeps the contract.
+/// Collects one page from the scan of a `RawStore`, and checks that the store follows its contract.
 struct PageBuilder {
     /// A page ends after this many bytes of values, so that no call takes long.
     private static let pageBytes = 16 << 20
 
     private(set) var page = ScanPage(entries: [], isLast: true)
-    /// How the store has violated the contract, if it has.
+    /// A description of the store's contract violation, if there was one.
     private(set) var violation: String?
 
     private let request: ScanRequest

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// A batch in the form of a `RawStore`. Keys and values are copied into one block of memory, which lives as long as
-/// this value.
+/// A batch converted to the operations of a `RawStore`. Keys and values are copied into one block of memory, which
+/// lives as long as the batch.
 struct RawBatch: ~Copyable {
     private var operations: [RawOperation] = []
     private let memory: UnsafeMutableRawBufferPointer

@@ -1,7 +1,8 @@
 package import KVProtocols
 
-/// The Swift equivalent of `kv_backend.h`: maps of plain bytes, one for each pair of space and partition. That header
-/// specifies the contract. A C plugin and a `ByteStore` both take this form, so that one `RecordAdapter` serves both.
+/// The Swift equivalent of `kv_backend.h`, which specifies the contract: maps of plain bytes, one for each pair of key
+/// space (records or metadata) and partition. C plugins and each `ByteStore` are wrapped in this protocol, so that one
+/// `RecordAdapter` serves both.
 package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
@@ -10,7 +11,7 @@ package protocol RawStore: AnyObject, Sendable {
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
     func apply(_ batch: [RawOperation]) throws(StorageError)
-    /// The caller fills in `bytesFree`.
+    /// Returns the store's statistics, except for `bytesFree`, which the caller fills in.
     func statistics() throws(StorageError) -> BackendStatistics
     func close() throws(StorageError)
     func destroy() throws(StorageError)
@@ -18,7 +19,7 @@ package protocol RawStore: AnyObject, Sendable {
 
 /// Identifies one of a store's maps.
 package struct RawMapID: Hashable, Sendable {
-    /// The partition of the node's own metadata.
+    /// The partition number under which the node's own metadata is stored.
     package static let node = UInt32.max
 
     package let isMetadata: Bool
@@ -39,7 +40,7 @@ package struct RawMapID: Hashable, Sendable {
     }
 }
 
-/// The records of a partition that follow `after` and start with `prefix`. Either may be empty.
+/// The records of a partition whose keys follow `after` and start with `prefix`. Either bound may be empty.
 package struct RawRange {
     package let partition: UInt32
     package let after: UnsafeRawBufferPointer
@@ -56,7 +57,7 @@ package struct RawRange {
 }
 
 package enum RawOperation {
-    /// A `nil` value deletes the key.
+    /// Stores a value, or deletes the key if the value is `nil`.
     case write(RawMapID, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
     /// Deletes the partition's records and metadata.
     case wipe(partition: UInt32)

@@ -15,7 +15,7 @@ package final class RecordAdapter: StorageBackend {
     private let partitions: Int
     private let longestRecord: Int
     private let violation: String
-    /// Serializes batches, as the store's contract guarantees.
+    /// Serializes batches, because the contract promises the store one batch at a time.
     private let writing = Mutex(())
 
     /// - Parameter violation: the prefix of the error message for a result that the store's contract does not allow.
@@ -83,7 +83,7 @@ package final class RecordAdapter: StorageBackend {
             guard Int(request.partition.rawValue) < partitions else { return }
             try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
                 try request.prefix.withBorrowedBytes { prefix throws(StorageError) in
-                    // A start that is longer than any key gives the same result as its first bytes.
+                    // A start key that exceeds the maximum key length gives the same result when truncated.
                     let range = RawRange(
                         partition: UInt32(request.partition.rawValue),
                         after: UnsafeRawBufferPointer(rebasing: after.prefix(Key.maximumLength)), prefix: prefix,
@@ -98,7 +98,8 @@ package final class RecordAdapter: StorageBackend {
 
     // MARK: Writing
 
-    /// Copies the batch once. A failure poisons the backend, unless the contract specifies that the store survives it.
+    /// Applies the batch, which is copied once. A failure poisons the backend, unless the contract specifies that the
+    /// store remains usable after that error.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)

@@ -1,4 +1,4 @@
-/// Reduces a sequence of changes to the last one of each key, in key order. It copies keys and borrows values.
+/// Reduces a sequence of changes to the last change of each key, in key order. It copies keys and borrows values.
 struct SortedChanges {
     private var keys: [UInt8] = []
     private var changes: [(key: Range<Int>, value: UnsafeRawBufferPointer?)] = []

@@ -5,7 +5,7 @@ import Synchronization
 /// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never opens a
 /// partly created or partly deleted directory.
 final class StoreDirectory: Sendable {
-    /// If measuring the size was slow, the result is cached for this multiple of the time that it took.
+    /// If measuring the size was slow, the result is cached for this many times the duration of the measurement.
     private static let cacheTimeFactor = 100
 
     private let parent: String
@@ -39,7 +39,7 @@ final class StoreDirectory: Sendable {
         let store: any ByteStore
         do { store = try open(path) } catch { throw failure("cannot open the store", error) }
         do throws(StorageError) {
-            // Opening and closing one of its files would now release the store's POSIX locks.
+            // Syncs only directories, because opening and closing a file would now release the store's POSIX locks.
             try DirectoryTree(path).sync(files: false)
         } catch let reason {
             do { try store.close() } catch { throw failure("cannot close the store", error) }
@@ -48,7 +48,7 @@ final class StoreDirectory: Sendable {
         return store
     }
 
-    /// The store must be closed.
+    /// Deletes the directory. The store must be closed.
     func remove() throws(StorageError) {
         try disk.rename(path, to: temporaryPath)
         try disk.syncDirectory(parent)
@@ -66,7 +66,7 @@ final class StoreDirectory: Sendable {
         return bytes
     }
 
-    /// Describes an error that the store has thrown.
+    /// Converts an error of the store to a `StorageError` that names the action and the path, and hides the secrets.
     func failure(_ doing: String, _ error: any Error) -> StorageError {
         var failure = error as? StorageError ?? StorageError(.io, "\(error)")
         failure.message = "\(doing): \(failure.message)"

@@ -5,12 +5,12 @@ import Synchronization
 /// Allows concurrent calls to a store, but none during or after the call that closes it. Once the gate is poisoned, it
 /// allows only the closing call.
 ///
-/// `@unchecked Sendable`: `isOpen` is read while `lock` is held, and changed while it is held for writing.
+/// `@unchecked Sendable`: `isOpen` is read only while `lock` is held, and changed only under the write lock.
 final class StoreGate: @unchecked Sendable {
     private let path: String
     private let lock: UnsafeMutablePointer<pthread_rwlock_t>
     private var isOpen = true
-    /// Set before `lock` is requested, so that a stream of new calls cannot delay the closing one.
+    /// Set before `close` waits for `lock`, so that a stream of new calls cannot starve `close`.
     private let isClosing = Atomic(false)
     private let isPoisoned = Atomic(false)
 
@@ -25,7 +25,8 @@ final class StoreGate: @unchecked Sendable {
         lock.deallocate()
     }
 
-    /// - Throws: `.closed`, `.poisoned`, or the error of `call`, which poisons the gate if it is `.poisoned`.
+    /// Runs `call` while the store is open.
+    /// - Throws: `.closed`, `.poisoned`, or the error of `call`. If `call` throws `.poisoned`, the gate is poisoned.
     @inline(__always)
     func use<Value>(_ call: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard !isClosing.load(ordering: .acquiring) else { throw closed }
@@ -41,7 +42,7 @@ final class StoreGate: @unchecked Sendable {
         }
     }
 
-    /// Waits for the running calls, and then runs `call` as the last one. Does nothing if the gate is already closed.
+    /// Waits for the running calls, and then runs `call` as the final call. Does nothing if the gate is already closed.
     func close(_ call: () throws(StorageError) -> Void) throws(StorageError) {
         isClosing.store(true, ordering: .releasing)
         Self.require(pthread_rwlock_wrlock(lock))
@@ -57,7 +58,7 @@ final class StoreGate: @unchecked Sendable {
         StorageError(.poisoned, "an earlier write failed with an unknown outcome; restart the process", path: path)
     }
 
-    /// The lock's calls fail only when it is misused.
+    /// Traps if a pthread call failed, which happens only if the lock is misused.
     private static func require(_ code: Int32) {
         precondition(code == 0, "a lock operation of a backend failed with error \(code)")
     }

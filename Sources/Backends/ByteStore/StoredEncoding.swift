@@ -10,14 +10,14 @@ enum StoredEncoding {
         bytes.count <= longest ? RecordHeader(bytes) : nil
     }
 
-    /// Copies the value once.
+    /// Decodes and verifies a record. Copies the value once.
     static func record(_ bytes: UnsafeRawBufferPointer, of key: Key, longest: Int) -> Record? {
         guard let header = header(bytes, longest: longest), bytes.count - RecordHeader.length == header.valueLength
         else { return nil }
         return header.verifiedRecord(of: key, value: UnsafeRawBufferPointer(rebasing: bytes[RecordHeader.length...]))
     }
 
-    /// A little-endian CRC-32C of the place, the name and the value, followed by the value.
+    /// Encodes metadata as a little-endian CRC-32C of the partition, the name and the value, followed by the value.
     static func metadata(_ value: [UInt8], _ scope: MetadataScope, _ name: String) -> [UInt8] {
         withUnsafeBytes(of: checksum(scope, name, value).littleEndian) { Array($0) } + value
     }

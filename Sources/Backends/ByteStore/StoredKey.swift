@@ -6,7 +6,7 @@ enum StoredKey {
     static let metadata: UInt8 = 2
     static let placeLength = 3
 
-    /// Builds the key on the stack.
+    /// Builds the stored key on the stack and passes it to `body`.
     @inline(__always)
     static func with<Value>(
         _ place: RawMapID, _ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) throws -> Value

@@ -2,17 +2,17 @@ public import CPlugin
 public import KVByteStore
 public import KVProtocols
 
-/// Exports a backend written in Swift as a plugin that any `kv` loads. See docs/writing-a-backend.md.
+/// Exports a backend written in Swift as a plugin that any `kv` can load. See docs/writing-a-backend.md.
 ///
 ///     @_cdecl("kv_backend_plugin")
 ///     public func plugin(_ hostABI: UInt32) -> UnsafeRawPointer? {
 ///         ExportedBackend.table(of: MyStore.self, for: hostABI)
 ///     }
 ///
-/// A library can hold only one backend, because the functions of a table have no way to name another. The table is
-/// created at the first call, and is `nil` if the host has another ABI version.
+/// A library can hold only one backend, because the C functions have no parameter that selects a backend. The function
+/// table is created at the first call, and is `nil` if the host has a different ABI version.
 public enum ExportedBackend {
-    /// The table of a `ByteStore`. Its data has the same format as with its `factory`.
+    /// The function table of a `ByteStore`. The plugin stores its data in the same format as the store's `factory`.
     public static func table(of store: (some ByteStore).Type, for hostABI: UInt32) -> UnsafeRawPointer? {
         let source = ByteStoreDefinition(store)
         var capabilities = ByteStoreDefinition.capabilities
@@ -22,7 +22,7 @@ public enum ExportedBackend {
         return UnsafeRawPointer(ExportedTable.pointer(definition, for: hostABI))
     }
 
-    /// The table of a `StorageBackend`.
+    /// The function table of a `StorageBackend`.
     ///
     /// The backend receives the node's data as plain bytes, each item as a record with a version of zero. With `P`
     /// partitions on the node, the records of partition `p` are in the backend's partition `p`, the metadata of `p` in
@@ -30,8 +30,8 @@ public enum ExportedBackend {
     /// counts metadata among its keys.
     /// - Parameters:
     ///   - factory: opens the backend.
-    ///   - capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must allow for
-    ///     a value of 1 MiB plus the 64 bytes with which a node describes it.
+    ///   - capabilities: the backend's capabilities, which must not depend on how it is opened. `maximumValueLength`
+    ///     must allow for a value of 1 MiB plus the 64 bytes that a node adds to describe the value.
     ///   - hostABI: the version of the plugin interface that the node has requested.
     public static func table(
         of factory: BackendFactory, capabilities: BackendCapabilities, for hostABI: UInt32
@@ -42,8 +42,8 @@ public enum ExportedBackend {
         return ExportedTable.pointer(definition, for: hostABI)
     }
 
-    /// The result for the optional function `kv_backend_options`, with which `kv config check` validates options before
-    /// a node starts. It is created at the first call.
+    /// The return value for the optional plugin function `kv_backend_options`, which `kv config check` uses to validate
+    /// options before a node starts. The list is created at the first call.
     public static func options(_ declarations: [OptionDeclaration]) -> UnsafeRawPointer? {
         ExportedOptions.pointer(declarations)
     }

@@ -2,11 +2,12 @@ internal import CPlugin
 internal import KVProtocols
 internal import Synchronization
 
-/// Options in the form of the C interface: values are text, and declarations are `kv_option_declaration`.
+/// Converts options to and from the C interface, where values are text and declarations are `kv_option_declaration`.
 enum ExportedOptions {
     private static let address = Mutex<UInt?>(nil)
 
-    /// - Throws: `.invalid` if the backend has no such option. The backend checks the value.
+    /// Parses the text of an option's value. The backend validates the value later.
+    /// - Throws: `.invalid` if the backend has no such option.
     static func value(_ text: String, of name: String, _ factory: BackendFactory) throws(StorageError) -> OptionValue {
         guard factory.options.contains(name) else {
             let known =
@@ -20,7 +21,7 @@ enum ExportedOptions {
         return Bool(text).map(OptionValue.boolean) ?? .string(text)
     }
 
-    /// Creates the list at the first call.
+    /// Returns the C array of declarations, which is created at the first call.
     static func pointer(_ options: [OptionDeclaration]) -> UnsafeRawPointer? {
         UnsafeRawPointer(
             bitPattern: address.withLock { address in

@@ -3,7 +3,8 @@ internal import KVProtocols
 
 /// Presents a `StorageBackend` as plain bytes. `ExportedBackend` describes the layout.
 final class ExportedStore: RawStore {
-    /// With more partitions, `2 P + 1` would overflow the backend's partition IDs. No cluster has that many.
+    /// The maximum number of partitions. With more, `2 P + 1` would overflow the backend's partition IDs. No cluster
+    /// has that many.
     private static let maximumPartitions = 1 << 15 - 1
 
     private let backend: any StorageBackend

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// The plugin's function table. The host keeps it for the lifetime of the process, so none of it is ever freed.
 enum ExportedTable {
-    /// The library's one backend.
+    /// The backend that the library exports.
     struct Definition: Sendable {
         /// Supplies the name and the options. Its `open` is not used.
         let factory: BackendFactory
@@ -13,10 +13,10 @@ enum ExportedTable {
         let open: @Sendable (BackendContext) throws(StorageError) -> any RawStore
     }
 
-    /// The address is stored as an integer, which can be sent between threads.
+    /// The exported backend and its table. The table's address is stored as an integer, which is `Sendable`.
     private static let exported = Mutex<(definition: Definition, address: UInt)?>(nil)
 
-    /// Creates the table at the first call.
+    /// Returns the table, which is created at the first call, or `nil` if the host has a different ABI version.
     static func pointer(_ definition: Definition, for hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
         guard hostABI == UInt32(KV_BACKEND_ABI) else { return nil }
         let address = exported.withLock { exported in
@@ -115,7 +115,7 @@ private final class Handle {
         return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeUnretainedValue().store
     }
 
-    /// The host's pointer is invalid afterwards.
+    /// Returns the store and releases its handle. The host's pointer is invalid afterwards.
     static func take(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
         guard let pointer else { throw missing }
         return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeRetainedValue().store
@@ -155,7 +155,7 @@ extension kv_span {
 }
 
 /// Runs `body` and returns its C status code. A failure is also described in `error`.
-private func statusCode(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
+private func respond(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
     do {
         try body()
         return Int32(KV_OK)

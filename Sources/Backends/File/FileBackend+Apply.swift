@@ -44,8 +44,8 @@ extension FileBackend {
         }
     }
 
-    /// Splits a batch into runs. Within a run, no key or name appears twice, removals come last, and a wipe is the only
-    /// operation. For such a run, the steps of `apply` have the same effect as applying the operations in order.
+    /// Splits a batch into runs. Within a run, no key or name appears twice and removals come last. A wipe forms a run
+    /// of its own. For such a run, the steps of `apply` have the same effect as applying the operations in order.
     private static func runs(_ batch: [StorageOperation]) -> [[StorageOperation]] {
         if isAscending(batch) { return [batch] }
         var runs: [[StorageOperation]] = []
@@ -81,9 +81,9 @@ extension FileBackend {
         return runs
     }
 
-    /// Splits a run after every value that replaces a tombstone, or vice versa, without being newer. After a crash
-    /// between the rename and the removal of the old file, opening the backend keeps the newer of the two. That is the
-    /// state before this operation, so no later operation may be visible.
+    /// Splits a run after each put that replaces a tombstone with a value, or vice versa, without having a newer
+    /// version. After a crash between the rename and the removal of the old file, opening the backend keeps the newer
+    /// record. That undoes the put, so no later operation may be visible.
     private func parts(
         _ run: [StorageOperation], _ directories: FileDirectories
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
@@ -114,8 +114,8 @@ extension FileBackend {
         }
     }
 
-    /// Whether the batch consists of puts in ascending order of partition and key. Most batches do, and form a single
-    /// run.
+    /// Whether the batch consists of puts in ascending order of partition and key. Most batches do, and so form a
+    /// single run.
     private static func isAscending(_ batch: [StorageOperation]) -> Bool {
         var last: (partition: PartitionID, key: Key)?
         for operation in batch {
@@ -150,14 +150,14 @@ extension FileBackend {
                 staged.removeFirst()
             }
         } catch {
-            // A prefix of the run is in place. It is completed below as if it had been the whole run.
+            // A prefix of the run has been renamed. The code below completes that prefix as if it were the whole run.
             failure = error
             for (_, temporary) in staged { discard(temporary, directories) }
         }
         // New names become durable before old ones are removed: no crash may leave a key with neither.
         try directories.synced(removals.written)
-        // The files become spares only now. Until their removal is durable, a power failure may restore their old
-        // names.
+        // The replaced files become spares only now. Before the directories are synced, a power failure may restore the
+        // files' old names.
         writing.spares.add(removals.replaced)
         spareCount.store(writing.spares.count, ordering: .relaxed)
         if failure == nil {
@@ -191,8 +191,8 @@ extension FileBackend {
         }
     }
 
-    /// Renames a staged file to its final name. The previous file gets the temporary name, if it can be reused and the
-    /// limit on spare files allows it.
+    /// Renames a staged file to its final name. The replaced file gets the temporary name and becomes a spare, if it is
+    /// reusable and the limit on spare files allows it.
     private func move(
         _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
         _ removals: inout Removals, sparing capacity: Int

@@ -16,8 +16,8 @@ extension FileBackend {
         }
     }
 
-    /// Looks up the key and passes its location to `body`, which returns `nil` if the file is gone. A batch may have
-    /// moved the record in between, in which case the index has its new location.
+    /// Looks up the key and passes its location to `body`, which returns `nil` if the file is gone. The lookup is then
+    /// repeated, because a concurrent batch may have moved the record and updated the index.
     func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
         _ body: (FileDirectories, KeyIndex.Place) throws(StorageError) -> Result?
@@ -85,16 +85,16 @@ extension FileBackend {
 
     // MARK: File reuse
 
-    /// Must be called before spare files are overwritten. A reader that opened one while it was still a record's file
-    /// then repeats its read, using the record's current file.
+    /// Notifies readers that spare files are about to be overwritten. Must be called before overwriting them. A reader
+    /// that opened such a file while it still held a record then repeats its read, using the record's current file.
     func announceReuse() {
         reuses.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
-    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. An earlier
-    /// `announceReuse` can't affect a file that `body` opens, because those files had already been renamed. A reader
-    /// that keeps losing this race makes the next batch wait.
+    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. An `announceReuse`
+    /// before the read is harmless, because those spare files had already been renamed, so `body` can't open them. A
+    /// reader that keeps losing this race takes the write lock, which makes the next batch wait.
     func reading<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         for _ in 0..<FileBackend.attempts {
             let before = reuses.load(ordering: .sequentiallyConsistent)
@@ -108,7 +108,7 @@ extension FileBackend {
         return try writing.withLock { _ throws(StorageError) in try body() }
     }
 
-    /// The maximum number of attempts of `reading`.
+    /// The number of times that a read is attempted before it takes the write lock.
     private static let attempts = 32
 
     private func wasReused(since before: UInt64) -> Bool {

@@ -5,7 +5,7 @@ extension FileBackend {
     /// The remaining work once the new names of a run are durable.
     struct Removals {
         enum Origin {
-            /// A record in another directory has replaced this one.
+            /// The file was replaced by a record in the other directory (values or tombstones).
             case predecessor
             case purge(PartitionID, Key, KeyIndex.Place)
             case metadata
@@ -44,9 +44,9 @@ extension FileBackend {
     }
 
     /// Removes the files in order, and makes the removals durable.
-    /// - Throws: `.poisoned` if a predecessor remains, because only reopening the backend chooses between the two
-    ///   files, so the run can't complete until then. Otherwise the system's error. The remaining files are then added
-    ///   back to the index, as if the batch had ended there.
+    /// - Throws: `.poisoned` if a replaced record's file remains. The key then has two files, and only reopening the
+    ///   backend chooses between them and completes the run. Any other failure throws the system's error, after the
+    ///   remaining keys are added back to the index, as if the batch had ended there.
     func remove(_ removals: Removals, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in removals.files.enumerated() {
             do throws(StorageError) {

@@ -2,8 +2,8 @@ import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// For this many files or more, syncing the whole file system is cheaper: on ext4 it takes a quarter of the CPU
-    /// time per file and a third of the elapsed time.
+    /// The minimum number of files for which syncing the whole file system is cheaper than syncing each file: on ext4
+    /// it takes a quarter of the CPU time per file and a third of the elapsed time.
     private static let syncfsThreshold = 32
 
     /// Writes and syncs a temporary file for every operation that stores something. Nothing is visible yet.
@@ -48,6 +48,7 @@ extension FileBackend {
         init(_ file: consuming OpenFile) { self.file = file }
     }
 
+    /// Writes the operation's content and attributes to `file`.
     /// - Returns: the length in bytes that the file must have.
     private func write(_ operation: StorageOperation, to file: borrowing OpenFile) throws(StorageError) -> Int {
         switch operation {

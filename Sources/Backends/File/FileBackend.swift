@@ -20,9 +20,9 @@ public final class FileBackend: StorageBackend {
         try FileBackend(context)
     }.owning(.everyFile)
 
-    /// Constant. Batches are applied in order but not atomically, and scans cost O(limit). After a power failure, a
-    /// prefix of the last batch remains if the file system preserves the order of new entries across directories (ext4,
-    /// XFS). Otherwise any part of the batch may remain.
+    /// Batches are applied in order but not atomically, and scans cost O(limit). After a power failure, a prefix of the
+    /// last batch remains if the file system preserves the order of new entries across directories (ext4, XFS).
+    /// Otherwise any part of the batch may remain.
     public let capabilities = BackendCapabilities(
         atomicBatches: false, durable: true, orderedScan: true,
         maximumValueLength: FileDirectories.longestValue)
@@ -32,10 +32,10 @@ public final class FileBackend: StorageBackend {
 
     let partitions: Int
     let path: String
-    /// One for each partition.
+    /// One shard per partition.
     let shards: [FileShard]
     let isPoisoned = Atomic<Bool>(false)
-    /// Odd while a batch is renaming files and the index does not match their locations.
+    /// A sequence counter that is odd while a batch is renaming files, when the index may not match their locations.
     let changes = Atomic<UInt64>(0)
     /// Held while a batch is applied: batches never overlap.
     let writing = Mutex(FileWriterState())

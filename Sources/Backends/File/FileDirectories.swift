@@ -14,7 +14,7 @@ final class FileDirectories: Sendable {
     let tombstones: OpenDirectory
     /// One file per metadata value. It holds a CRC-32C of the name and the value, followed by the value.
     let metadata: OpenDirectory
-    /// Files that are incomplete or not synced yet.
+    /// The directory for files that are incomplete or not synced yet.
     let temporary: OpenDirectory
     /// Whether the hidden directories were created just now. If so, the existing files were never records.
     let isNew: Bool
@@ -99,8 +99,8 @@ final class FileDirectories: Sendable {
         }
     }
 
-    /// Reads the header from the attribute. Only regular files can have one, so anything else at a record's path counts
-    /// as corruption.
+    /// Reads the header from the extended attribute. Only regular files can have that attribute, so anything else at a
+    /// record's path counts as corruption.
     private static func header(of file: borrowing OpenFile, _ place: KeyIndex.Place) throws(StorageError)
         -> RecordHeader
     {

@@ -3,12 +3,12 @@ import KVProtocols
 /// Some ways of copying drop the extended attributes of files (`cp -r`, `rsync -a`, `tar`, many backup programs). The
 /// values survive, but their versions are unknown.
 extension FileLoader {
-    /// A marker attribute on the tombstone directory, which users do not edit. If it is missing, either a copy has
-    /// dropped the attributes, or an older version created the directory.
+    /// The name of a marker attribute on the tombstone directory, which users do not edit. If the marker is missing,
+    /// either a copy has dropped the attributes, or an older version created the directory.
     private static let mark = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
-    /// If the marker is present and fewer files than this lack a header, they are assumed to have been edited
+    /// If the marker is present and fewer files than this lack a header, those files are assumed to have been edited
     /// individually. Other replicas have their records.
     private static let minimumMissingHeaders = 3
 
@@ -39,7 +39,7 @@ extension FileLoader {
         try directories.tombstones.file(".")?.attribute(FileLoader.mark, limit: 1) != nil
     }
 
-    /// Whether a node has stored something here, which it does before any key is written.
+    /// Whether a node has already used this directory. A node stores metadata before it writes any key.
     func isInUse() throws(StorageError) -> Bool {
         var count = 0
         _ = try directories.metadata.forEachFile { _ in count += 1 }

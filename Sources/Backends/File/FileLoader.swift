@@ -18,8 +18,8 @@ struct FileLoader {
         indexes = [KeyIndex](repeating: KeyIndex(), count: partitions)
         try sweep()
         try probe()
-        // A process may have renamed files and then died before it synced them. They must be durable before the next
-        // steps delete the files that they replace.
+        // A process may have renamed files and then died before syncing. The renames must be durable before the next
+        // steps delete the replaced files.
         try sync()
         try list()
         try requireAttributes()
@@ -67,7 +67,7 @@ struct FileLoader {
 
     private mutating func list() throws(StorageError) {
         try list(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
-        // A key that is in both directories loses one of its files, but only after the directory has been listed.
+        // If a key is in both directories, one of its files is removed, but only after the listing has finished.
         var twice: [Key] = []
         try list(.tombstone) { index, key throws(StorageError) in
             if index.set(key, .tombstone) == .value { twice.append(key) }
@@ -75,7 +75,7 @@ struct FileLoader {
         for key in twice { indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewer(of: key)) }
     }
 
-    /// Passes every key in a directory to `note`, with the index of its partition.
+    /// Calls the closure with every key in a directory, and the `KeyIndex` of the key's partition.
     private mutating func list(
         _ place: KeyIndex.Place, _ note: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -151,6 +151,7 @@ extension FileDirectories {
         try synced([metadata])
     }
 
+    /// Syncs the directories.
     /// - Throws: `.poisoned` if a directory can't be synced.
     func synced(_ directories: [OpenDirectory]) throws(StorageError) {
         for directory in directories {

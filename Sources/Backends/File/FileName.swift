@@ -67,8 +67,8 @@ enum FileName {
 
     private static let reserved = Array("lost+found".utf8)
 
-    /// Writes the escaped key as a name.
-    /// - Returns: its length; `nil` when it would be too long.
+    /// Writes the escaped key into `name`.
+    /// - Returns: the name's length; `nil` if the name would be too long.
     private static func escape(_ key: [UInt8], into name: UnsafeMutableBufferPointer<UInt8>) -> Int? {
         let isReserved = key.count == reserved.count && key == reserved
         var count = 0

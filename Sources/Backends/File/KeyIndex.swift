@@ -16,7 +16,7 @@ struct KeyIndex {
 
     private static let largestChunk = 256
 
-    /// In ascending order. No chunk is empty.
+    /// The chunks in ascending order. No chunk is empty.
     private var chunks: [Chunk] = []
     private(set) var count = 0
     private(set) var tombstones = 0
@@ -29,7 +29,7 @@ struct KeyIndex {
     }
 
     /// Records the key's location.
-    /// - Returns: its previous location, if it had one.
+    /// - Returns: the previous location, if the key was present.
     @discardableResult
     mutating func set(_ key: Key, _ place: Place) -> Place? {
         if chunks.isEmpty { chunks.append(Chunk()) }
@@ -65,7 +65,7 @@ struct KeyIndex {
         return before
     }
 
-    /// Up to `limit` keys that start with `prefix` and follow `after`, and whether they are the last ones.
+    /// Up to `limit` keys that start with `prefix` and follow `after`, and whether no more such keys exist.
     func page(after: Key?, prefix: [UInt8], limit: Int) -> (keys: [Key], isLast: Bool) {
         let start = after.map { max($0, Key(unchecked: prefix)) } ?? Key(unchecked: prefix)
         var chunk = chunkIndex(for: start)
@@ -100,7 +100,7 @@ struct KeyIndex {
         }
     }
 
-    /// The last chunk that starts at or below `key`; the first one when all start above it.
+    /// The position of the last chunk whose first key is at most `key`; 0 if there is no such chunk.
     private func chunkIndex(for key: Key) -> Int {
         var low = 0
         var high = chunks.count

@@ -3,7 +3,8 @@ import Glibc
 import KVProtocols
 
 /// An open directory. All files are accessed through its descriptor and a plain name, never through a path or a
-/// symbolic link. It is closed when the last reference is released, so that a reader never uses a recycled descriptor.
+/// symbolic link. The descriptor is closed when the last reference is released, so that a reader never uses a recycled
+/// descriptor.
 final class OpenDirectory: Sendable {
     let path: String
     private let descriptor: Int32
@@ -56,7 +57,7 @@ final class OpenDirectory: Sendable {
         return OpenFile(descriptor: file, path: path)
     }
 
-    /// Opens a file to overwrite it. Creates a new file instead if it is missing or has a second hard link.
+    /// Opens a file to overwrite it. If the file is missing or has a second hard link, creates a new file instead.
     /// - Parameter length: set to the file's length.
     func openForReuse(_ name: UnsafePointer<CChar>, length: inout Int) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
@@ -87,7 +88,7 @@ final class OpenDirectory: Sendable {
         renameat2(descriptor, name, other.descriptor, otherName, UInt32(KV_RENAME_EXCHANGE)) == 0
     }
 
-    /// Moves a file into `target`, replacing the one there.
+    /// Moves a file into `target`, replacing any file called `newName`.
     func move(_ name: UnsafePointer<CChar>, to target: OpenDirectory, as newName: UnsafePointer<CChar>)
         throws(StorageError)
     {
@@ -155,7 +156,8 @@ final class OpenDirectory: Sendable {
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? UInt64(status.st_blocks) * 512 : 0
     }
 
-    /// Unlike `!exists`, this is `false` when the lookup fails for another reason.
+    /// Whether `name` is known not to exist. Unlike `!exists`, this is `false` when the lookup fails for another
+    /// reason.
     func isMissing(_ name: String) -> Bool {
         var status = stat()
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT
@@ -166,7 +168,7 @@ final class OpenDirectory: Sendable {
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0
     }
 
-    /// The free space on the disk for this user, in bytes.
+    /// The free disk space that is available to this user, in bytes.
     func free() throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard fstatvfs(descriptor, &disk) == 0 else { throw .system(errno, "cannot read statistics", path: path) }

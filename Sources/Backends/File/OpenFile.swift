@@ -2,7 +2,7 @@ import CFileSystem
 import Glibc
 import KVProtocols
 
-/// An open regular file; closed when it goes out of scope.
+/// An open regular file, which is closed when the value goes out of scope.
 struct OpenFile: ~Copyable {
     /// The extended attribute with the 38 bytes of the record's header.
     static let headerAttribute = "user.kv.record"
@@ -37,8 +37,8 @@ struct OpenFile: ~Copyable {
         var code: Int32 = 0
         let bytes: [UInt8]
         if limit <= OpenFile.shortRead {
-            // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up
-            // its type at run time.
+            // Copying a buffer into an array costs a third as much as filling the array in a closure, which needs a
+            // type lookup at run time.
             bytes = withUnsafeTemporaryAllocation(byteCount: limit, alignment: 8) { buffer in
                 Array(UnsafeRawBufferPointer(rebasing: buffer[..<fill(buffer, count, &code)]))
             }
@@ -140,7 +140,7 @@ struct OpenFile: ~Copyable {
     }
 
     /// Starts writeback without waiting for it. If many files are to be synced, the first `sync` then commits the file
-    /// system's journal for all of them. This is only a hint: only `sync` guarantees durability and reports errors.
+    /// system's journal for all of them. This is a hint: only `sync` guarantees durability and reports errors.
     func startWriting() {
         _ = sync_file_range(descriptor, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
     }
@@ -152,7 +152,7 @@ struct OpenFile: ~Copyable {
     /// An fsync that reaches the storage medium.
     static func sync(_ descriptor: Int32) -> Int32 {
         while fsync(descriptor) != 0 {
-            // An interrupted call did nothing, so this is the only failure that implies nothing about the data.
+            // Only `EINTR` is safe to retry: an interrupted call did nothing, so it implies nothing about the data.
             if errno != EINTR { return errno }
         }
         return 0

@@ -25,7 +25,7 @@ public final class LMDBBackend: StorageBackend {
         "map_bytes", .integer(Int64(smallestMap)...1 << 46), default: .integer(1 << 30),
         summary: "the initial size of the memory map, which grows as needed")
 
-    /// Constant: atomic batches, reads in microseconds, scans in O(limit).
+    /// Batches are atomic, reads take microseconds, and scans cost O(limit).
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: true, orderedScan: true)
 
@@ -57,7 +57,8 @@ public final class LMDBBackend: StorageBackend {
         try find(partition, key, needing: RecordHeader.length) { LMDBLayout.header($1)?.version }
     }
 
-    /// The result of `body` for the LMDB key and value of a record; `nil` if there is no such record.
+    /// Looks up a record, and returns the result of `body` for its LMDB key and value; `nil` if there is no such
+    /// record.
     /// - Throws: `.damaged` if `body` returns `nil`.
     @inline(__always)
     private func find<Result: Sendable>(
@@ -90,7 +91,7 @@ public final class LMDBBackend: StorageBackend {
     private func page(_ request: ScanRequest, _ transaction: OpaquePointer) throws(LMDBError) -> ScanPage {
         let cursor = try LMDBCursor(transaction, environment.database)
         defer { cursor.close() }
-        // No record sorts below this key. In partition 0, that range holds the metadata.
+        // No record sorts below this key. In partition 0, the lower keys hold the metadata.
         let lowest = max(Key(unchecked: request.prefix), Key(unchecked: LMDBLayout.lowestKey))
         let start = request.after.map { max($0, lowest) } ?? lowest
         var found = try LMDBLayout.withKey(request.partition, start.bytes) { key throws(LMDBError) in

@@ -20,7 +20,7 @@ struct LMDBCursor {
         try get(&key, MDB_SET_RANGE)
     }
 
-    /// Moves to the next entry. After a removal, that is the entry that followed the removed one.
+    /// Moves to the next entry. After a removal, moves to the entry that followed the removed entry.
     func next() throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         var key = MDB_val()
         return try get(&key, MDB_NEXT)

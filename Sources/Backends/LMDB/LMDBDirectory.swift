@@ -4,8 +4,8 @@ import Synchronization
 
 import Glibc
 
-/// An entry in the list of directories that are open in this process. A process must not open an environment twice,
-/// because closing one handle would release the file locks of the other.
+/// Registers an LMDB directory as open in this process. A process must not open an environment twice, because closing
+/// one handle would release the file locks of the other.
 struct LMDBDirectory: Sendable {
     private struct Identity: Hashable {
         var device: UInt64
@@ -15,7 +15,7 @@ struct LMDBDirectory: Sendable {
     private static let open = Mutex<Set<Identity>>([])
     private let identity: Identity
 
-    /// Adds the directory to the list.
+    /// Registers the directory.
     /// - Throws: `.inUse` if it is already open, `.io` or `.readOnly` if it can't be used.
     init(claiming path: String) throws(StorageError) {
         var status = stat()
@@ -58,8 +58,8 @@ struct LMDBDirectory: Sendable {
         return Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
     }
 
-    /// For an environment that can't be closed: its reader table stays claimed, so the directory can be opened again
-    /// only after its files were moved away.
+    /// Unregisters the directory of an environment that can't be closed. The reader table (`lock.mdb`) stays
+    /// registered, so the directory can be opened again only after its files have been moved away.
     func abandon(_ path: String) {
         if let table = LMDBDirectory.table(in: path) { LMDBDirectory.open.withLock { _ = $0.insert(table) } }
         release()

@@ -7,9 +7,9 @@ import Glibc
 extension LMDBEnvironment {
     private static let newFileName = ".backend-new.mdb"
 
-    /// Creates `data.mdb` with its two meta pages, under a temporary name until it is complete and durable. LMDB itself
-    /// would write the pages in place, and could never open the file again if a power failure or a full disk left them
-    /// incomplete.
+    /// Creates `data.mdb` with its two meta pages. The file has a temporary name until it is complete and durable. LMDB
+    /// itself would write the pages in place, and could never open the file again if a power failure or a full disk
+    /// left them incomplete.
     static func createIfMissing(_ path: String, mapSize: Int) throws(LMDBError) {
         var status = stat()
         if lstat("\(path)/data.mdb", &status) == 0 {
@@ -35,15 +35,15 @@ extension LMDBEnvironment {
     /// The approximate length that LMDB gives its reader table.
     private static let tableBytes = 12 << 10
 
-    /// Allocates disk space for the reader table. LMDB maps the file, so each page is allocated only when it is first
-    /// modified. On a full disk, that would crash the process (SIGBUS).
+    /// Allocates disk space for the reader table. LMDB maps the file, so each page would otherwise be allocated only
+    /// when it is first modified. On a full disk, that would crash the process (SIGBUS).
     /// - Throws: `ENOSPC`.
     static func prepareTable(_ path: String) throws(LMDBError) {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LMDBError(code: errno) }
         defer { close(descriptor) }
-        // A process that uses the table holds a lock on its first byte. Then the table is valid and must not be
-        // changed.
+        // A process that uses the table holds a lock on the file's first byte. If so, the table is valid and must not
+        // be changed.
         var lock = flock()
         lock.l_type = Int16(F_WRLCK)
         lock.l_whence = Int16(SEEK_SET)

@@ -3,7 +3,8 @@ import CLMDB
 import KVProtocols
 
 extension LMDBEnvironment {
-    /// The first format kept metadata in a separate database, whose root is an entry in the unnamed database.
+    /// The name of the separate metadata database of the first storage format. Its root is an entry in the unnamed
+    /// database.
     private static let firstMetadataName = "metadata"
 
     /// Opens the unnamed database. A database in the first format is migrated atomically to the current format.
@@ -48,8 +49,8 @@ extension LMDBEnvironment {
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
         defer { mdb_txn_abort(transaction) }
-        // The last process may have detached the reader table from its file. LMDB rebuilds the table only if no other
-        // program has it open, and a commit with a stale transaction number would corrupt the database.
+        // The previous process may have detached the reader table from its file. LMDB rebuilds the table only if no
+        // other program has it open, and a commit with a stale transaction number would corrupt the database.
         var information = MDB_envinfo()
         try LMDBError.check(mdb_env_info(environment, &information))
         guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleTable }

@@ -12,7 +12,8 @@ extension LMDBEnvironment {
     /// A reader that pins more than this many bytes of the file is reported to the operator.
     private static let noticeThresholdBytes = 256 << 20
 
-    /// LMDB and the file system maintain all statistics except the number of metadata entries, which is counted here.
+    /// Returns the statistics. LMDB and the file system maintain all of them except the number of metadata entries,
+    /// which is counted here.
     func statistics() throws(StorageError) -> BackendStatistics {
         try read { transaction throws(LMDBError) in try statistics(transaction) }
     }
@@ -48,7 +49,7 @@ extension LMDBEnvironment {
         return statistics
     }
 
-    /// The space that another program's reader keeps from being reused, with a notice if it is large enough to report.
+    /// The bytes that another program's reader prevents from being reused, with a notice if there are enough to report.
     private func held(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (bytes: Int, notice: String) {
         guard free >= LMDBEnvironment.noticeThresholdBytes,
             let reader = LMDBForeignReader.oldest(in: mdb_txn_env(transaction))
@@ -64,8 +65,8 @@ extension LMDBEnvironment {
         )
     }
 
-    /// The free list has an entry for each commit that freed pages, which holds the number of pages and then their
-    /// list. Pages that were freed after a reader began are retained for that reader.
+    /// The bytes that were freed since `commit`, which LMDB retains for a reader that began at that commit. The free
+    /// list has an entry for each commit that freed pages, with the number of pages followed by their page numbers.
     private func bytesFreed(since commit: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
         let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeList)
         defer { cursor.close() }
@@ -95,7 +96,8 @@ extension LMDBEnvironment {
     }
 }
 
-/// Meta pages have no checksum. Counts in this range can be added and multiplied by a page size without overflow.
+/// The range of valid page and entry counts, which are checked because meta pages have no checksum. Counts in this
+/// range can be added and multiplied by a page size without overflow.
 private let plausibleCounts = 0..<(1 << 44)
 
 extension MDB_envinfo {

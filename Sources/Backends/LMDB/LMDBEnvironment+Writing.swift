@@ -22,6 +22,7 @@ extension LMDBEnvironment {
         }
     }
 
+    /// Runs `body` in one write transaction, and tries to commit it.
     /// - Returns: whether the transaction was committed; `false` if the map is full.
     private func attempt(
         _ body: (OpaquePointer) throws(LMDBError) -> Void, in environment: OpaquePointer
@@ -63,7 +64,8 @@ extension LMDBEnvironment {
     }
 
     /// Clears the slots of dead readers, once a second. A process that is killed during a read leaves its slot behind,
-    /// and no page in its snapshot would ever be reused. A failure is harmless, because the check is repeated.
+    /// which would keep the pages of its snapshot from ever being reused. A failure is harmless, because the check is
+    /// repeated.
     private func clearDeadReaders(of environment: OpaquePointer) {
         let now = ContinuousClock.now
         guard now >= nextReaderCheck else { return }
@@ -83,7 +85,7 @@ extension LMDBEnvironment {
         try LMDBError.check(code)
     }
 
-    /// The out-of-space error that caused `error`; `nil` if it had another cause.
+    /// The out-of-space error that caused `error`; `nil` if `error` had another cause.
     private func outOfSpaceError(_ error: LMDBError, _ environment: OpaquePointer) -> LMDBError? {
         if error.isDiskFull { return error }
         // The space may be free again by now.
@@ -133,11 +135,11 @@ extension LMDBEnvironment {
             cause: String(cString: mdb_strerror(error.code)), path: path)
     }
 
-    /// Extends the file to cover its highest page, which LMDB does not write if a transaction both allocated and freed
-    /// it.
+    /// Extends the file to include its highest page. LMDB does not write that page if one transaction both allocated
+    /// and freed it.
     private func coverFile(of environment: OpaquePointer) throws(LMDBError) {
         let end = try LMDBEnvironment.neededBytes(environment)
-        // No process truncates the file while it is open, so a length that was covered once needs no second check.
+        // No process truncates the file while it is open, so a length that was verified once needs no second check.
         guard end > coveredBytes else { return }
         try LMDBEnvironment.extendFile(of: environment)
         coveredBytes = end

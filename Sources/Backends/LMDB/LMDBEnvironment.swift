@@ -23,14 +23,14 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// The unnamed database, which holds everything; see `LMDBLayout`.
     let database: MDB_dbi
 
-    /// `nil` once closed.
+    /// The `MDB_env` pointer; `nil` once the environment is closed.
     var handle: OpaquePointer?
-    /// The map could not be replaced, so nothing can be read.
+    /// Whether a failed resize has left the environment without a memory map, so that nothing can be read.
     var isBroken = false
-    /// A block could not be read during a write, so no more writes are possible, and the environment can't be closed.
-    /// Reads continue to work. Guarded by `writer`.
+    /// Whether a block could not be read during a write. If so, no more writes are possible and the environment can't
+    /// be closed, but reads continue to work. Guarded by `writer`.
     var isFrozen = false
-    /// The known minimum length of the file. Guarded by `writer`.
+    /// The length in bytes that the file is known to have at least. Guarded by `writer`.
     var coveredBytes = 0
     /// The time of the next check for the slots of dead readers. Guarded by `writer`.
     var nextReaderCheck = ContinuousClock.now
@@ -68,7 +68,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
         do throws(LMDBError) {
             try LMDBError.check(mdb_env_set_mapsize(handle, mapSize))
-            // For the first format's metadata.
+            // Allows one named database, for the metadata of the first storage format.
             try LMDBError.check(mdb_env_set_maxdbs(handle, 1))
             // Default sync mode: no MDB_NOSYNC, MDB_NOMETASYNC or MDB_WRITEMAP. MDB_NOTLS ties a read transaction to
             // its object instead of to a thread, so that a pool can hold it.
@@ -103,8 +103,8 @@ final class LMDBEnvironment: @unchecked Sendable {
         return try readElsewhere(than: first, body)
     }
 
-    /// The result of `body` for a key and its value; `nil` when there is none. `body` reads at most `bytes` of the
-    /// value.
+    /// Looks up a key, and returns the result of `body` for the key and its value; `nil` if the key is absent. `body`
+    /// may read at most `bytes` bytes of the value.
     @inline(__always)
     func value<Result: Sendable>(
         of wanted: MDB_val, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result
@@ -159,13 +159,13 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     /// Begins a read transaction on the latest committed state.
     ///
-    /// LMDB reads the number of the latest commit and then copies its meta page, which alternates between two
+    /// LMDB reads the number of the latest commit and then copies that commit's meta page, which alternates between two
     /// locations. A thread that stalls between these steps for longer than one commit may copy all or part of the meta
-    /// page of a commit that is still in progress. It would then see a state that the next read does not see, or that
-    /// never existed. The transaction is therefore valid only if no second commit began during these steps. A single
-    /// commit that is in progress throughout is harmless, because it writes the other meta page.
+    /// page of a commit that is still in progress. The thread would then see a state that the next read does not see,
+    /// or that never existed. The transaction is therefore valid only if no second commit began during these steps. A
+    /// single commit that is in progress throughout is harmless, because it writes the other meta page.
     ///
-    /// If no commit is in progress at all, the transaction sees the last commit, and is reused until the next one
+    /// If no commit is in progress at all, the transaction sees the last commit, and is reused until the next commit
     /// begins.
     @inline(never)
     private func begin(
@@ -197,7 +197,8 @@ final class LMDBEnvironment: @unchecked Sendable {
         return handle
     }
 
-    /// LMDB continues to use a deleted file, but its content is lost when the file is closed.
+    /// Checks that the data file still exists. LMDB continues to use a deleted file, but the content is lost when the
+    /// file is closed.
     /// - Throws: `.deleted` if `data.mdb` was deleted or replaced.
     static func requireFile(of environment: OpaquePointer) throws(LMDBError) {
         var file: mdb_filehandle_t = -1

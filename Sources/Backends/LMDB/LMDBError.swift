@@ -11,7 +11,7 @@ struct LMDBError: Error {
     /// The file is shorter than its meta page specifies. Reading a missing page would crash the process (SIGBUS).
     static let truncated = LMDBError(code: .min)
 
-    /// See `LMDBPageCheck`.
+    /// The pages contradict each other; see `LMDBPageCheck`.
     static let inconsistentPages = LMDBError(code: .min + 1)
 
     static let deleted = LMDBError(code: .min + 2)
@@ -29,7 +29,8 @@ struct LMDBError: Error {
         guard code == MDB_SUCCESS else { throw LMDBError(code: code) }
     }
 
-    /// For the result of `mdb_env_open`. Its arguments are valid, so `EINVAL` is how some file systems reject a map.
+    /// Like `check`, for the result of `mdb_env_open`. The arguments of that call are valid, so `EINVAL` means that the
+    /// file system rejected the memory map.
     static func checkOpening(_ code: Int32) throws(LMDBError) { try check(code == EINVAL ? noSharedMaps.code : code) }
 
     var isMapFull: Bool { code == MDB_MAP_FULL }
@@ -44,7 +45,7 @@ struct LMDBError: Error {
         ].contains(code)
     }
 
-    /// Converts this error to the one that the backend contract specifies.
+    /// Converts this error to the `StorageError` that the backend contract specifies.
     func storageError(_ doing: String, path: String) -> StorageError {
         let text = String(cString: mdb_strerror(code))
         switch code {

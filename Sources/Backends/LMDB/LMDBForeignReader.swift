@@ -3,10 +3,11 @@ import CLMDB
 
 import Glibc
 
-/// A read transaction of another program, such as `mdb_copy`. Pages that it may see are not reused before it ends.
+/// A read transaction of another program, such as `mdb_copy`. LMDB does not reuse the pages of its snapshot until the
+/// transaction ends.
 struct LMDBForeignReader {
     var process: Int
-    /// The number of the last commit that it sees.
+    /// The number of the last commit that the reader sees.
     var commit: Int
 
     /// The reader that began first; `nil` when there is none.

@@ -6,9 +6,9 @@ import Glibc
 
 /// Makes LMDB calls return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
 enum LMDBGuard {
-    /// For guarded calls that only read.
+    /// The fault handler's thread-local key for guarded calls that only read.
     static let key = kv_faults_read_key()
-    /// For guarded calls that write.
+    /// The fault handler's thread-local key for guarded calls that write.
     static let writeKey = kv_faults_write_key()
 
     /// Opens the environment, and protects its reader table against SIGBUS on a file system that is over quota.
@@ -23,7 +23,8 @@ enum LMDBGuard {
         }
         try LMDBError.checkOpening(code)
         try closeOnExec(environment)
-        // LMDB downgrades its lock at the end of the call, so a table that was detached during it is not protected.
+        // LMDB downgrades its lock at the end of the call, so a reader table that was detached from its file during the
+        // call is not protected.
         guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }
     }
 

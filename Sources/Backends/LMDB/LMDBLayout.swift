@@ -8,13 +8,13 @@ import KVProtocols
 ///     metadata  key: three zeros, then 0, name                    value: CRC32C u32 little-endian, bytes
 ///                              or  1, partition u16 big-endian, name
 ///
-/// Numbers are big-endian, so that LMDB's byte order is the order of partitions and of keys within one. Metadata comes
-/// before all records, as no key begins with a zero: LMDB fills pages completely when keys arrive in ascending order,
-/// but only if no other key follows them.
+/// Numbers in keys are big-endian, so that LMDB's bytewise order sorts by partition and then by key. Metadata sorts
+/// before all records, because no record's key begins with a zero byte. This matters because LMDB fills pages
+/// completely when keys arrive in ascending order, but only if no other key follows them.
 enum LMDBLayout {
     static let prefixLength = 2
     static let longestKey = prefixLength + Key.maximumLength
-    /// The lowest possible first byte of a key, which is where the records of a partition begin.
+    /// The lowest possible record key, at which the records of a partition begin.
     static let lowestKey: [UInt8] = [1]
     private static let checksumLength = 4
 
@@ -49,7 +49,7 @@ enum LMDBLayout {
         Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: stored.bytes[prefixLength...])))
     }
 
-    /// The header, if the value has the length that the header specifies.
+    /// Decodes the record header; `nil` unless the value has the length that the header specifies.
     @inline(__always)
     static func header(_ stored: MDB_val) -> RecordHeader? {
         let bytes = stored.bytes
@@ -87,8 +87,8 @@ enum LMDBLayout {
         ]
     }
 
-    /// The part of a metadata key that the checksum covers: all but `metadataMark`, which the first format did not
-    /// have.
+    /// The part of a metadata key that the checksum covers: everything after `metadataMark`, which keys of the first
+    /// storage format did not have.
     private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataMark.count)) }
 
     static func metadataValue(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
@@ -107,7 +107,7 @@ enum LMDBLayout {
 }
 
 extension MDB_val {
-    /// Valid until the transaction ends or writes.
+    /// The bytes, which are valid until the transaction ends or writes.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: mv_data, count: mv_size) }
 }
 

@@ -4,7 +4,8 @@ import Glibc
 /// Checks the two meta pages before LMDB reads them. LMDB trusts their fields: it would try to map a file that claims
 /// to be petabytes long and report that it is out of memory, or silently open the older of the two states.
 enum LMDBMetaCheck {
-    /// The two commit numbers are consecutive, or three apart if a failed sync lost a meta page.
+    /// The largest valid difference between the two commit numbers. They are consecutive, or three apart if a failed
+    /// sync lost a meta page.
     private static let largestCommitGap: UInt64 = 3
 
     /// After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map, the tree of free
@@ -19,7 +20,7 @@ enum LMDBMetaCheck {
 
         var isOfThisLibrary: Bool { magic == 0xBEEF_C0DE && version == 1 }
 
-        /// `nil` when the bytes are missing or unreadable.
+        /// Reads a meta page. Fails if the bytes are missing or unreadable.
         init?(_ file: Int32, at offset: off_t) {
             let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: Meta.numbers + 16, alignment: 8)
             defer { bytes.deallocate() }
@@ -33,7 +34,8 @@ enum LMDBMetaCheck {
         }
     }
 
-    /// A file that is unreadable, too short or of another kind is left for LMDB to report.
+    /// Checks the meta pages in the directory `path`. A file that is unreadable, too short or not an LMDB file is left
+    /// for LMDB to report.
     /// - Throws: `.inconsistentPages` or `.truncated` for values that LMDB cannot have written.
     static func run(_ path: String) throws(LMDBError) {
         let file = open("\(path)/data.mdb", O_RDONLY | O_CLOEXEC)
@@ -56,7 +58,8 @@ enum LMDBMetaCheck {
         try requireLength(of: newer, fileLength: UInt64(status.st_size))
     }
 
-    /// A valid file may lack pages at its end, but each of those has an eight-byte entry in the free list.
+    /// Checks that the file is long enough. A valid file may lack pages at its end, but each missing page has an
+    /// eight-byte entry in the free list.
     private static func requireLength(of meta: Meta, fileLength: UInt64) throws(LMDBError) {
         let stored = fileLength / UInt64(meta.pageLength)
         let listPages = min(meta.free.leafPages, stored) + min(meta.free.overflowPages, stored)

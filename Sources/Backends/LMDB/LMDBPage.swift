@@ -43,9 +43,10 @@ struct LMDBPage {
         let value: UnsafeRawBufferPointer
         /// The child page. Valid only in a branch.
         let child: UInt64
-        /// The length of the value if it is stored in overflow pages. `value` then holds the number of the first one.
+        /// The length of the value if it is stored in overflow pages. `value` then holds the number of the first such
+        /// page.
         let overflowLength: Int?
-        /// The value describes another tree.
+        /// Whether the value describes another tree.
         let isTree: Bool
     }
 
@@ -82,7 +83,7 @@ struct LMDBTree {
 
     var isEmpty: Bool { root == LMDBTree.none }
 
-    /// - Parameter bytes: at least `length` of them.
+    /// - Parameter bytes: at least `length` bytes.
     init(_ bytes: UnsafeRawBufferPointer) {
         func word(_ index: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self) }
         flags = bytes.loadUnaligned(fromByteOffset: 4, as: UInt16.self)

@@ -3,10 +3,10 @@ import CLMDB
 
 import Glibc
 
-/// Checks that the pages of a database are consistent with each other, before it is used.
+/// Checks, before a database is used, that its pages are consistent with each other.
 ///
 /// LMDB does not checksum its pages. One flipped bit in a page can hide records or revert them, without any error. Once
-/// a page in use is mistaken for a free one, later commits spread the corruption. This check therefore verifies every
+/// a page in use is mistaken for a free page, later commits spread the corruption. This check therefore verifies every
 /// invariant that LMDB relies on: each page is used once, keys ascend within and across pages, and the page and entry
 /// counts match the meta page. Flipped bits inside records are detected by the records' own checksums.
 final class LMDBPageCheck {
@@ -33,20 +33,20 @@ final class LMDBPageCheck {
     private let storedPages: UInt64
     /// A bitmap of the visited pages.
     private var visited: [UInt64]
-    /// A page for each level of a tree, and one for overflow pages.
+    /// Holds one page for each level of a tree, and one overflow page.
     private let buffer: UnsafeMutableRawBufferPointer
 
     // The state of the tree that is being checked.
     private var order = Order.bytes
     private var readsLeaves = true
     private var readsOverflow = true
-    /// The greatest key so far. A bound is a key from a branch page, which an entry below it may equal.
+    /// The greatest key so far. `isBound` marks a separator key from a branch page, which the next leaf key may equal.
     private var last: (key: [UInt8], isBound: Bool)?
     private var branchPages: UInt64 = 0
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
     private var entries: UInt64 = 0
-    /// The subtrees that entries refer to, as in databases of the first format.
+    /// The subtrees that remain to be checked. Entries refer to subtrees in databases of the first storage format.
     private var trees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
@@ -92,11 +92,12 @@ final class LMDBPageCheck {
         // After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map.
         let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
         let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
-        // The last page and the commit number follow the trees. LMDB selects a meta page by that number when it opens
-        // the file, and by the number's parity afterwards. Both must select the same page.
+        // The last page number and the commit number follow the trees. LMDB selects the meta page with the higher
+        // commit number when it opens the file, and selects by that number's parity afterwards. Both rules must select
+        // the same page.
         let commitOffset = LMDBPage.headerLength + 24 + 2 * LMDBTree.length + LMDBPageCheck.wordLength
         try require(root.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
-        // The free list's flags also hold those of the environment.
+        // The free list's flags also include the environment's flags.
         try require(Int32(free.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
         try check(main, .bytes)
         try check(free, .numbers)
@@ -171,8 +172,8 @@ final class LMDBPageCheck {
         trees.append(LMDBTree(node.value))
     }
 
-    /// Returns the page count from the overflow header, because LMDB frees that many pages. They may be more than the
-    /// value needs, because a shorter value keeps the pages of the one that it replaced.
+    /// Returns the page count from the overflow header, because LMDB frees that many pages. The count may be more than
+    /// the value needs, because a value that replaces a longer value keeps all of its pages.
     private func overflowCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
         let needed = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
         guard readsOverflow, first < storedPages else { return needed }

@@ -3,20 +3,20 @@ import CLMDB
 import KVProtocols
 import Synchronization
 
-/// A read transaction that is kept open after a read. Until the next commit, further reads can use the same snapshot.
-/// Renewing the transaction would cost as much as a short lookup.
+/// A read transaction that is kept open after a read, so that further reads can use the same snapshot until the next
+/// commit. Renewing the transaction would cost as much as a short lookup.
 ///
-/// An open transaction keeps pages from being reused, so the writer ends the idle ones before it begins. A thread that
-/// has held the locks of all readers simultaneously knows that no read transaction is left.
+/// An open transaction keeps pages from being reused, so the writer ends idle read transactions before it begins. A
+/// thread that has held the locks of all readers simultaneously knows that no read transaction is left.
 struct LMDBReader: ~Copyable, Sendable {
-    /// `@unchecked Sendable`: the handle, and the transaction behind it, are used only while the lock of the `Mutex`
-    /// around it is held; `MDB_NOTLS` lets any thread do so.
+    /// `@unchecked Sendable`: the handle and its LMDB transaction are used only while the enclosing `Mutex` is locked.
+    /// `MDB_NOTLS` lets any thread use them.
     struct Transaction: @unchecked Sendable {
-        /// `nil` before the first use and after the map was replaced.
+        /// The `MDB_txn` pointer; `nil` before the first use and after the map was replaced.
         private var handle: OpaquePointer?
         /// Whether the handle currently holds a snapshot.
         private var isOpen = false
-        /// The number of commits that had begun when the snapshot was taken; `nil` if one was still in progress.
+        /// The number of commits that had begun when the snapshot was taken; `nil` if a commit was still in progress.
         private var commits: UInt64?
     }
 
@@ -67,7 +67,7 @@ extension LMDBReader.Transaction {
 ///
 /// `@unchecked Sendable`: the pointer is constant, and its pointee is `Sendable`.
 final class LMDBReaders: @unchecked Sendable {
-    /// The number of readers. Any additional concurrent threads have to wait.
+    /// The number of readers. If more threads read concurrently, the extra threads wait.
     static let count = 16
     /// The stride in bytes: two cache lines, because CPUs fetch them in pairs.
     private static let distance = 128
@@ -84,7 +84,7 @@ final class LMDBReaders: @unchecked Sendable {
         start.deallocate()
     }
 
-    /// The pointer is valid for the lifetime of this object.
+    /// Returns a pointer to a reader, which is valid for the lifetime of the pool.
     /// - Parameter index: less than `count`.
     @inline(__always)
     func reader(_ index: Int) -> UnsafeMutablePointer<LMDBReader> {

@@ -6,7 +6,8 @@ import KVProtocols
 struct LMDBWriter {
     private let transaction: OpaquePointer
     private let database: MDB_dbi
-    /// The cursor keeps its position: a put next to the last one doesn't search from the root again.
+    /// The cursor for all operations. It keeps its position, so a put next to the previous key doesn't search from the
+    /// root again.
     private let cursor: LMDBCursor
 
     private init(_ transaction: OpaquePointer, _ database: MDB_dbi) throws(LMDBError) {
@@ -30,7 +31,8 @@ struct LMDBWriter {
         writer.cursor.close()
     }
 
-    /// Not inlined, so that its parts are only borrowed, and a put changes no reference counts.
+    /// Applies one operation. Not inlined, so that the operation's fields are only borrowed, and a put changes no
+    /// reference counts.
     @inline(never)
     private func apply(_ item: borrowing OperationInPlace) throws(LMDBError) {
         switch item.operation {

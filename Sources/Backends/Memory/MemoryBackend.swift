@@ -14,7 +14,7 @@ public final class MemoryBackend: StorageBackend {
         open: { context in MemoryBackend(partitions: context.partitions) }
     ).owning(.named([]))
 
-    /// Constant: not durable, but with atomic batches and ordered scans.
+    /// The backend is not durable, but has atomic batches and ordered scans.
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: false, orderedScan: true)
 

@@ -5,8 +5,8 @@ public import KVProtocols
 ///
 /// Arguments are checked before they reach the plugin, and its results are not trusted: records are verified, scans
 /// must be in order, lengths must be valid, and result codes must be known. Reads run concurrently with each other, and
-/// with `apply` if the plugin allows it. `close` waits for them. The library's code runs in this process, with all of
-/// its privileges.
+/// with `apply` if the plugin allows it. `close` waits for running calls. The library's code runs in this process, with
+/// all of the process's privileges.
 public final class PluginBackend: StorageBackend {
     /// The entry for the registry: type `plugin`. The option `library` names the shared library, and all other options
     /// are passed to the plugin.
@@ -39,8 +39,8 @@ public final class PluginBackend: StorageBackend {
         adapter = RecordAdapter(store, library.capabilities, context, violation: store.violation)
     }
 
-    /// The marker for this plugin's data directories: `plugin:` and the plugin's own name, so that one plugin never
-    /// opens the directory of another. Loads the library.
+    /// The marker for this plugin's data directories: `plugin:` followed by the plugin's own name, so that one plugin
+    /// never opens the directory of another. Loads the library.
     public static func directoryType(_ context: BackendContext) throws(StorageError) -> String {
         "plugin:\(try library(context).type)"
     }
@@ -71,8 +71,8 @@ public final class PluginBackend: StorageBackend {
     /// See `StorageBackend.scan`.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try adapter.scan(request) }
 
-    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, unless the interface defines
-    /// it as harmless.
+    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, unless the plugin interface
+    /// defines that error as harmless.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) { try adapter.apply(batch) }
 
     /// See `StorageBackend.statistics`. The plugin's statistics, and the free space of the file system.

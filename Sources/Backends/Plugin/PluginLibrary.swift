@@ -5,16 +5,16 @@ import KVProtocols
 /// A plugin's shared library, loaded and validated, but without an open store. It stays loaded for the lifetime of the
 /// process, because the plugin may have threads, and unmapping their code would crash the process.
 struct PluginLibrary: Sendable {
-    /// The name as configured.
+    /// The library's path or name, as configured.
     let name: String
     /// The plugin's own name, 1 to 32 bytes of `a-z0-9_`.
     let type: String
     let capabilities: BackendCapabilities
     let functions: Functions
-    /// `kv_backend_options`, which a library may omit.
+    /// The function `kv_backend_options`; `nil` if the library omits it.
     let options: PluginOptions.Entry?
 
-    /// The function pointers of the table, none of which is missing.
+    /// The function pointers of the plugin's table, all of which are non-null.
     struct Functions: Sendable {
         typealias Open =
             @convention(c) (
@@ -48,7 +48,7 @@ struct PluginLibrary: Sendable {
         let close: End
         let destroy: End
 
-        /// `nil` when one is missing.
+        /// Fails if a function is missing.
         init?(_ table: kv_backend_table) {
             guard let open = table.open, let read = table.read, let scan = table.scan, let apply = table.apply,
                 let statistics = table.statistics, let close = table.close, let destroy = table.destroy
@@ -94,7 +94,7 @@ struct PluginLibrary: Sendable {
         self.capabilities = capabilities
     }
 
-    /// A value of 1 MiB, which every cluster may have, plus space for the header in front of it.
+    /// The lowest value limit that a plugin may have: 1 MiB, which every cluster may store, plus space for the header.
     private static let leastValueLength = UInt64(1 << 20 + 64)
 
     private static func load(_ name: String) throws(StorageError) -> UnsafeMutableRawPointer {
@@ -132,7 +132,8 @@ struct PluginLibrary: Sendable {
         guard let pointer = entry(host) else {
             throw unusable(name, "it does not support ABI version \(host), which this binary requires")
         }
-        // All versions start with these two numbers; a table of another version may be shorter than ours.
+        // In every ABI version, the table starts with its version and size. Another version's table may be shorter than
+        // `kv_backend_table`.
         let raw = UnsafeRawPointer(pointer)
         let version = raw.loadUnaligned(as: UInt32.self)
         guard version == host else {
@@ -150,8 +151,8 @@ struct PluginLibrary: Sendable {
         return table
     }
 
-    /// Four integers, two strings and seven functions. Later additions to the table come after these, and are optional
-    /// for libraries of this ABI version.
+    /// The table's minimum size in bytes: four integers, two strings and seven functions. Fields that are added later
+    /// come after these, and are optional for libraries of this ABI version.
     private static let sizeOfVersion1 = 24 + 9 * MemoryLayout<UnsafeRawPointer>.size
 
     private static func unusable(_ name: String, _ what: String, cause: String = "") -> StorageError {

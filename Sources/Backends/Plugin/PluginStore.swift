@@ -2,7 +2,8 @@ import CPlugin
 import KVByteStore
 import KVProtocols
 
-/// The open store of a library. It converts calls and results; `RecordAdapter` decides when a call may be made.
+/// A plugin's open store, which converts calls and results to and from the C interface. `RecordAdapter` decides when a
+/// call may be made.
 ///
 /// `@unchecked Sendable`: `handle` never changes, and `kv_backend.h` requires the library to allow concurrent calls.
 final class PluginStore: RawStore, @unchecked Sendable {
@@ -112,7 +113,8 @@ extension RawMapID {
 }
 
 extension kv_span {
-    /// Empty if the span is invalid, so that its pointer is not dereferenced. No stored key or value is empty.
+    /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. No stored key or
+    /// value is empty.
     fileprivate var buffer: UnsafeRawBufferPointer {
         let isPossible = bytes != nil && 0...Int(Int32.max) ~= count
         return UnsafeRawBufferPointer(start: bytes, count: isPossible ? count : 0)

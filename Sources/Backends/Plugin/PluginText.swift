@@ -17,7 +17,7 @@ enum PluginText {
         withUnsafeBytes(of: field) { printable($0) }
     }
 
-    /// Whether it is 1 or more bytes of `a-z0-9_`.
+    /// Whether `text` consists of one or more bytes of `a-z0-9_`.
     static func isWord(_ text: String) -> Bool {
         !text.isEmpty
             && text.utf8.allSatisfy { byte in

@@ -1,11 +1,11 @@
 import Glibc
 public import KVProtocols
 
-/// The type `rocksdb`: a plugin that is packaged separately, and whose library is found without configuration.
+/// The backend type `rocksdb`: a plugin that is packaged separately, and whose library is found without configuration.
 public enum RocksDBPlugin {
     /// The backend type in the configuration file, and the name in the library's table.
     public static let type = "rocksdb"
-    /// The marker of its data directories, which is the same as with the type `plugin`.
+    /// The marker of RocksDB data directories. Loading the same library with the type `plugin` writes the same marker.
     public static let marker = "plugin:rocksdb"
 
     private static let fileName = "libkv_rocksdb.so"
@@ -24,9 +24,9 @@ public enum RocksDBPlugin {
             summary: "the compression of new table files"),
     ]
 
-    /// The directories that are searched, in order. Those relative to the binary come first, so that an installation
-    /// prefers its own library: `PREFIX/bin/kv` finds `PREFIX/lib/kvstore`, and a binary in SwiftPM's
-    /// `.build/TRIPLE/CONFIGURATION` finds `.build/plugins`. The working directory is never searched.
+    /// The directories that are searched for the library, in order. Directories relative to the binary come first, so
+    /// that an installation prefers its own library: `PREFIX/bin/kv` finds `PREFIX/lib/kvstore`, and a binary in
+    /// SwiftPM's `.build/TRIPLE/CONFIGURATION` finds `.build/plugins`. The working directory is never searched.
     /// - Parameter binary: an absolute path without symbolic links.
     public static func directories(binary: String?) -> [String] {
         let parts = binary?.split(separator: "/") ?? []
@@ -34,7 +34,7 @@ public enum RocksDBPlugin {
             "/" + (parts.dropLast(levels) + [name[...]]).joined(separator: "/")
         }
         var own: [String] = []
-        // Elsewhere, as in /tmp/x/kv, these paths could belong to another user.
+        // For a binary in any other location, such as /tmp/x/kv, these directories could belong to another user.
         if parts.dropLast().last == "bin" { own.append(above(2, "lib/kvstore")) }
         if parts.dropLast(3).last == ".build" { own.append(above(3, "plugins")) }
         return own + ["/usr/local/lib/kvstore", "/usr/lib/kvstore"].filter { !own.contains($0) }

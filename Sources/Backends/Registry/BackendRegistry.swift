@@ -27,7 +27,7 @@ public enum BackendRegistry {
         #if LMDB
         list.append(FolderMarker.guarding(LMDBBackend.factory))
         #endif
-        // The marker is that of `plugin` with the same library, so either configuration opens the directory.
+        // The type `plugin` writes the same marker for this library, so either configuration opens the directory.
         list.append(FolderMarker.guarding(RocksDBPlugin.factory()) { _ in RocksDBPlugin.marker })
         list.append(
             FolderMarker.guarding(PluginBackend.factory) { context throws(StorageError) in
@@ -91,7 +91,7 @@ public enum BackendRegistry {
     }
 
     /// Opens `context.path` with the backend `type`, after checking the names of its options. A plugin checks its own
-    /// options. The result stores values of up to 64 MiB, regardless of the backend's own limit.
+    /// options. The returned backend stores values of up to 64 MiB, regardless of the underlying backend's limit.
     /// - Throws: the errors of `factory(type:in:)` and of the backend's `open`, and `.invalid` for an unknown option.
     public static func open(
         type: String, _ context: BackendContext, in list: [BackendFactory] = standard
@@ -113,7 +113,7 @@ public enum BackendRegistry {
         _ backend: any StorageBackend, _ context: BackendContext
     ) throws(StorageError) -> any StorageBackend {
         do throws(StorageError) {
-            // A newer build of a plugin may have a higher limit than the one that split its values.
+            // A newer build of a plugin may have a higher limit than the build under which the values were split.
             let hasSplitValues = try FolderMarker.hasSplitValues(context.path)
             guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
                 return backend

@@ -4,12 +4,13 @@ import KVSystem
 
 /// The file `.backend-type` in a data directory, which records the directory's backend and number of partitions.
 ///
-/// Without it, another backend would find none of its own files and treat the directory as new, so the node would start
-/// empty although its data is still there.
+/// Without the marker, another backend would find none of its own files and treat the directory as new, so the node
+/// would start empty although its data is still there.
 public enum FolderMarker {
     static let fileName = ".backend-type"
     private static let format = 1
-    /// The store contains split values, whose stubs a release before 0.4.0 would return to clients.
+    /// The marker format for a store that contains split values. A release before 0.4.0 would return their stubs to
+    /// clients, so it must reject the directory.
     private static let splitFormat = 2
 
     /// Wraps `factory`, so that `open` first checks the directory's marker, or writes one if it is missing.
@@ -54,7 +55,8 @@ public enum FolderMarker {
         try contents(directory)?.format == splitFormat
     }
 
-    /// Durable on return. Does nothing in a directory without a marker.
+    /// Durably records in the marker that the store contains split values. Does nothing in a directory without a
+    /// marker.
     static func noteSplitValues(in directory: String) throws(StorageError) {
         guard let found = try contents(directory) else { return }
         try write(format: splitFormat, type: found.type, partitions: found.partitions, in: directory)

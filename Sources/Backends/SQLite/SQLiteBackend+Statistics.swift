@@ -27,7 +27,7 @@ extension SQLiteBackend {
     func number(_ query: SQLiteSchema.Query) throws(StorageError) -> UInt64 {
         try self.query(query) { _ throws(SQLiteError) in
         } rows: { statement throws(StorageError) in
-            // These numbers have no checksum, and a corrupt one must not cause an overflow.
+            // These numbers have no checksum, so they are clamped: a corrupt number must not cause an overflow.
             try row(of: statement) ? UInt64(min(max(statement.integer(0), 0), 1 << 44)) : 0
         }
     }

@@ -9,9 +9,9 @@ import Glibc
 ///
 /// The database has a write-ahead log with `synchronous=FULL`: a batch is one transaction, and `apply` returns after
 /// its fsync. One connection writes and checkpoints. A few read-only connections serve reads, which see the state
-/// before or after a batch and don't wait for it.
+/// before or after a batch and don't wait for the batch.
 ///
-/// Opening first makes the log of an earlier process durable (`SQLiteWriter.rewriteLog`), because it may not have
+/// Opening first makes the log of an earlier process durable (`SQLiteWriter.rewriteLog`), because that log may not have
 /// reached the disk. While another program, such as a shell, has a write transaction open, opening and `apply` wait
 /// briefly and then throw `.inUse`. Nothing was written in that case, and the call may be retried.
 public final class SQLiteBackend: StorageBackend {
@@ -26,27 +26,27 @@ public final class SQLiteBackend: StorageBackend {
     private static let readersOption = OptionDeclaration(
         "readers", .integer(1...64), default: .integer(16), summary: "the number of read connections")
 
-    /// Constant: atomic batches, scans in O(limit).
+    /// Batches are atomic, and scans cost O(limit).
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: true, orderedScan: true)
 
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
     static let pageBytes = 16 << 20
 
-    /// A store up to this size migrates in place, which blocks writes for a fraction of a second.
+    /// The largest store, in bytes, that is migrated in place. The migration blocks writes for a fraction of a second.
     private static let migrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
     let path: String
     let file: String
     let identities: SQLiteFileIdentities
-    /// `nil` once closed.
+    /// The write connection; `nil` once the backend is closed.
     private let writer: Mutex<SQLiteWriter?>
     private let readers: [SQLiteReader]
     private let isPoisoned = Atomic<Bool>(false)
-    /// `SQLiteWriter.isLogHeld` as of the last batch.
+    /// A copy of `SQLiteWriter.isLogHeld`, updated after each batch.
     let isLogHeld = Atomic<Bool>(false)
-    /// Whether a newer format than the store's is permitted.
+    /// Whether the cluster level permits a newer format than the store has.
     private let isFormatOutdated: Atomic<Bool>
     private let advice = SQLiteMigrationAdvice()
 
@@ -58,7 +58,7 @@ public final class SQLiteBackend: StorageBackend {
         file = "\(path)/\(SQLiteSchema.fileName)"
         let readerCount = Int(try SQLiteBackend.readersOption.integer(in: context.options))
         try SQLiteFiles.create(file)
-        // Each process that uses the WAL index locks its byte 128 (UNIX_SHM_DMS in SQLite's os_unix.c).
+        // Each process that uses the WAL index locks byte 128 of that file (UNIX_SHM_DMS in SQLite's os_unix.c).
         kv_faults_protect_mapping("\(SQLiteSchema.fileName)-shm", 128)
         let opened: SQLiteWriter
         do throws(SQLiteError) {
@@ -93,8 +93,9 @@ public final class SQLiteBackend: StorageBackend {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }
 
-    /// Runs a query on the thread's own reader or on another free one. If none is free, it waits for its own. A thread
-    /// prefers the same reader, because that reader's cache holds the pages that the thread read before.
+    /// Runs a query on the thread's preferred reader, or on another free reader. If none is free, waits for the
+    /// preferred reader. A thread always prefers the same reader, because that reader's cache holds the pages that the
+    /// thread read before.
     func query<Result: Sendable>(
         _ wanted: SQLiteSchema.Query, bind: (SQLiteStatement) throws(SQLiteError) -> Void,
         rows: (SQLiteStatement) throws(StorageError) -> Result
@@ -161,7 +162,8 @@ public final class SQLiteBackend: StorageBackend {
         }
     }
 
-    /// - Parameter empties: whether to truncate the log, which frees its disk space.
+    /// Checkpoints the log if it is long.
+    /// - Parameter empties: whether to truncate the log instead, which frees its disk space.
     private func checkpoint(_ writer: SQLiteWriter, empties: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
             if empties { try writer.truncateLog() } else { try writer.checkpointIfLong() }
@@ -171,15 +173,16 @@ public final class SQLiteBackend: StorageBackend {
         isLogHeld.store(writer.isLogHeld, ordering: .relaxed)
     }
 
-    /// Checkpoints the log if necessary, in case no further batch does. The reader that kept the log from restarting
-    /// may have finished. The log also keeps the disk space that it once needed, up to `journal_size_limit`. If the
-    /// disk has less free space than that, the space is released for values.
+    /// Checkpoints the log outside a batch, because no further batch may come. There are two reasons to do so. A reader
+    /// that kept the log from restarting may have finished. Or the disk has less free space than the log occupies: the
+    /// log keeps the space that it once needed, up to `journal_size_limit`, so it is truncated to release that space
+    /// for values.
     func checkpointIfNeeded() throws(StorageError) {
         let isDiskShort = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
         guard isDiskShort || isLogHeld.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in
-            // After a failed sync, it is unknown which parts of the log are on disk, so it must not be checkpointed
-            // into the database.
+            // After a failed sync, it is unknown which parts of the log are on disk, so the log must not be
+            // checkpointed into the database.
             try checkPoison()
             if let writer { try checkpoint(writer, empties: isDiskShort) }
         }
@@ -227,8 +230,8 @@ public final class SQLiteBackend: StorageBackend {
 
 extension SQLiteBackend: UpgradableBackend {
     /// See `UpgradableBackend.permitFormats`. Reads continue during the migration. If the disk has no space for the
-    /// copy, the store is treated like a large one and is not migrated, because an error would block the deletions that
-    /// free space.
+    /// copy, the migration is skipped, as it is for a large store, because an error would block the deletions that free
+    /// space.
     package func permitFormats(of level: Int) throws(StorageError) {
         try checkPoison()
         try withWriter { writer throws(StorageError) in
@@ -254,8 +257,8 @@ extension SQLiteBackend: UpgradableBackend {
         }
     }
 
-    /// See `UpgradableBackend.gainsFromMigration`. It is only advice, so errors are left for reads and `statistics` to
-    /// report.
+    /// See `UpgradableBackend.gainsFromMigration`. The result is only advice, so errors are left for reads and
+    /// `statistics` to report.
     package var gainsFromMigration: Bool {
         guard isFormatOutdated.load(ordering: .relaxed), let bytes = try? usedBytes() else { return false }
         return advice.gains(bytes: bytes) { try? number(.overflowPercent) }

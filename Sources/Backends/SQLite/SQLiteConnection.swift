@@ -17,11 +17,12 @@ final class SQLiteConnection: @unchecked Sendable {
     }
 
     let handle: OpaquePointer
-    /// The functions that SQLite calls for this connection instead of its own; they must outlive it.
+    /// The I/O methods that replace SQLite's own for this connection. They must outlive the connection.
     private let methods: UnsafeMutableRawPointer?
-    /// Indexed by the query's raw value, and prepared on first use.
+    /// The cached statements, indexed by the query's raw value and prepared on first use.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
-    /// Selects the statements. Those of the first format are valid in both, so a reader may lag behind a migration.
+    /// The format, which selects the SQL of the statements. The statements for `.keyTree` are valid in both formats, so
+    /// a reader may lag behind a migration.
     var format = SQLiteFormat.keyTree {
         didSet {
             for statement in statements { statement?.finalize() }

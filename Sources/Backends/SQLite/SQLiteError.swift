@@ -60,7 +60,7 @@ struct SQLiteError: Error {
         return primaryCode == SQLITE_ERROR && schemaErrors.contains { message.hasPrefix($0) }
     }
 
-    /// Converts this error to the one that the backend contract specifies.
+    /// Converts this error to the `StorageError` that the backend contract specifies.
     func storageError(_ doing: String, path: String) -> StorageError {
         switch isDiskFull ? SQLITE_FULL : primaryCode {
         case SQLITE_FULL:

@@ -8,7 +8,7 @@ import Glibc
 struct SQLiteFileIdentities {
     private var inodes: [(path: String, inode: ino_t)] = []
 
-    /// Both files must be open, so that their inode numbers are not reused.
+    /// Records the inode numbers. Both files must be open, so that the numbers are not reused.
     init(database file: String) throws(StorageError) {
         for path in [file, "\(file)-wal"] {
             var status = stat()
@@ -19,7 +19,7 @@ struct SQLiteFileIdentities {
         }
     }
 
-    /// - Throws: `.damaged`.
+    /// - Throws: `.damaged` if either file was deleted or replaced.
     func requireUnchanged() throws(StorageError) {
         for (path, inode) in inodes {
             var status = stat()

@@ -5,7 +5,8 @@ import Glibc
 
 /// The backend's own operations on SQLite's files.
 enum SQLiteFiles {
-    /// Creates the database file, which SQLite would make world-readable. Its side files inherit the mode.
+    /// Creates the database file with mode 0600, because SQLite would make it world-readable. Its side files inherit
+    /// the mode.
     static func create(_ file: String) throws(StorageError) {
         let descriptor = open(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor < 0 else {
@@ -76,7 +77,7 @@ enum SQLiteFiles {
         return stat(file, &status) == 0 ? UInt64(status.st_blocks) * 512 : 0
     }
 
-    /// The free space for this user on the disk of `directory`, in bytes.
+    /// The free space that is available to this user on the disk of `directory`, in bytes.
     static func free(at directory: String) throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard statvfs(directory, &disk) == 0 else {

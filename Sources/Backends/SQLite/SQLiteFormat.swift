@@ -4,7 +4,7 @@ import KVProtocols
 /// The layout of the table `records`, which the database records in its `user_version`. Both formats have the same
 /// columns.
 enum SQLiteFormat: Int64 {
-    /// Rows are stored in the tree of their keys. A row of more than about 1,000 bytes takes an extra page, and every
+    /// Rows are stored in the primary key's B-tree. A row of more than about 1,000 bytes takes an extra page, and every
     /// comparison with its key reads the whole row.
     case keyTree = 1
     /// Rows are stored by rowid and found through an index, so the search for a key reads no values.

@@ -1,12 +1,12 @@
 #if SQLite
 import CSQLite
 
-/// Allocates a transaction's new pages in the database file before it commits to the log.
+/// Allocates a transaction's new pages in the database file before the transaction commits to the log.
 ///
-/// SQLite would allocate them only at the next checkpoint. If the disk is full by then, the log can never be restarted,
-/// and there is no space to log the deletes that would free pages.
+/// SQLite would allocate the pages only at the next checkpoint. If the disk is full by then, the log can never be
+/// restarted, and there is no space to log the deletes that would free pages.
 struct SQLiteGrowth {
-    /// The size of the database at the last commit, and in the open transaction.
+    /// The size of the database in pages at the last commit, and in the open transaction.
     private var committedPages: Int64?
     private var pendingPages: Int64?
 
@@ -15,7 +15,7 @@ struct SQLiteGrowth {
         if committedPages == nil { committedPages = try connection.integer("PRAGMA page_count") }
     }
 
-    /// Call before the commit. After an error, the transaction must be rolled back.
+    /// Allocates the new pages. Call before the commit. After an error, the transaction must be rolled back.
     mutating func allocate(on connection: SQLiteConnection) throws(SQLiteError) {
         let pages: Int64 = try connection.integer("PRAGMA page_count")
         pendingPages = pages
@@ -31,8 +31,8 @@ struct SQLiteGrowth {
         var pageBytes: Int32 = Int32(clamping: try connection.integer("PRAGMA page_size"))
         var bytes: Int64 = pages * Int64(pageBytes)
         sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_CHUNK_SIZE, &pageBytes)
-        // SQLite does not report the cause of a failure. The log has just accepted writes, so it is probably a lack of
-        // space.
+        // SQLite does not report the cause of a failure. The log has just accepted writes, so the cause is probably a
+        // lack of space.
         guard sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK else {
             throw SQLiteError(code: SQLITE_FULL, connection: nil)
         }

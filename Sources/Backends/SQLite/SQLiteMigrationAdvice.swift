@@ -2,10 +2,11 @@
 import KVProtocols
 import Synchronization
 
-/// Estimates whether a store in the first format has enough long rows to benefit from the second.
+/// Estimates whether a store in the `.keyTree` format has enough long rows to benefit from a migration to `.rowids`.
 final class SQLiteMigrationAdvice: Sendable {
-    /// The percentage of the first rows' bytes that is in rows that overflow their page. Keys are hashed into
-    /// partitions, so these rows are a fair sample. `length` does not load a value.
+    /// The query that samples the first rows, and returns the percentage of their bytes that belongs to rows that
+    /// overflow their page. Keys are hashed into partitions, so these rows are a fair sample. `length` does not load a
+    /// value.
     static let overflowQuery = """
         SELECT 100 * total(CASE WHEN bytes > 1000 THEN max(bytes, 4096) END) / total(bytes) FROM (
             SELECT 20 + length(key) + ifnull(length(value), 0) AS bytes FROM records LIMIT 4096)
@@ -14,6 +15,7 @@ final class SQLiteMigrationAdvice: Sendable {
 
     private let latest = Mutex<(bytes: UInt64, gains: Bool)>((0, false))
 
+    /// Whether the store would benefit from a migration.
     /// - Parameters:
     ///   - bytes: the size of the store. The store is sampled again when its size has changed by an eighth.
     ///   - overflowPercent: runs `overflowQuery`. It returns `nil` on failure, in which case the previous result is

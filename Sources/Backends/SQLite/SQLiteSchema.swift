@@ -9,7 +9,7 @@ enum SQLiteSchema {
     static let fileName = "kv.sqlite3"
     /// The suffixes of the files that SQLite keeps next to the database while it is open.
     static let sideFileSuffixes = ["-wal", "-shm", "-journal"]
-    /// "kvst" in ASCII: `file` and other programs recognise the database by it.
+    /// The application ID, "kvst" in ASCII, by which `file` and other programs recognise the database.
     private static let applicationID: Int64 = 0x6B76_7374
 
     /// All tables except `records`, which `SQLiteFormat` defines.
@@ -32,9 +32,9 @@ enum SQLiteSchema {
     static func prepare(_ connection: SQLiteConnection, new: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
             // FULL syncs the log at every commit. `SQLiteWriter` runs the checkpoints itself, so that it sees their
-            // errors. Its hook replaces SQLite's own, and setting `wal_autocheckpoint`, even to 0, would remove that
-            // hook. Debian's library overwrites deleted content by default, so each deletion would write as many bytes
-            // as the value has, and use up the remaining space on a full disk.
+            // errors. Its WAL hook replaces SQLite's own, and setting `wal_autocheckpoint`, even to 0, would remove the
+            // writer's hook. `secure_delete` is set because Debian's library overwrites deleted content by default, so
+            // each deletion would write as many bytes as the value has, and use up the remaining space on a full disk.
             try connection.execute(
                 """
                 PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -82,7 +82,7 @@ enum SQLiteSchema {
         case read, readVersion, metadata, count, freePages, pages, pageSize, overflowPercent
         /// Columns 0 to 4 are the header, 5 is the tombstone flag, 6 is the key, and 7 is the value if requested.
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
-        /// Stores a record, and calls `SQLiteWriter.replacedFunction` if it replaces one.
+        /// Stores a record, and calls `SQLiteWriter.replacedFunction` if the key already had a record.
         case put
         case update
         case purge, wipeRecords, wipeMetadata, putMetadata, removeMetadata, addToCount
@@ -100,8 +100,9 @@ enum SQLiteSchema {
             (format == .rowids ? crossChecked : nil) ?? text
         }
 
-        /// A corrupt index entry can lead to the row of another key. The checksum of a value reveals that, but these
-        /// statements verify none, so they compare the row's own key with the entry's.
+        /// The SQL for the `.rowids` format, if it differs. A corrupt index entry can lead to the row of another key. A
+        /// value's checksum would reveal that, but these statements verify no checksum, so they compare the row's key
+        /// with the index entry's key.
         private var crossChecked: String? {
             // The node number -1 makes the header invalid, and a NULL checksum violates its constraint.
             let header = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
@@ -121,7 +122,7 @@ enum SQLiteSchema {
             }
         }
 
-        /// Valid in both formats.
+        /// The SQL that is valid in both formats.
         private var text: String {
             switch self {
             case .begin: "BEGIN IMMEDIATE"
@@ -166,7 +167,7 @@ enum SQLiteSchema {
             """
         }
 
-        /// Unlike `IS NULL`, `typeof` does not load the value.
+        /// The SQL of a scan. It uses `typeof`, which does not load the value, unlike `IS NULL`.
         private static func scan(_ value: String, _ comparison: String) -> String {
             """
             SELECT \(header), typeof(value) = 'null', key\(value) FROM records

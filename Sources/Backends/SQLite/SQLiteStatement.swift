@@ -22,7 +22,7 @@ struct SQLiteStatement {
         try check(sqlite3_bind_int64(handle, parameter, value))
     }
 
-    /// Unsigned numbers are stored with the same bits, as SQLite has only signed ones.
+    /// Binds the bit pattern of an unsigned number, because SQLite has only signed integers.
     func bind(_ parameter: Int32, _ value: UInt64) throws(SQLiteError) {
         try bind(parameter, Int64(bitPattern: value))
     }

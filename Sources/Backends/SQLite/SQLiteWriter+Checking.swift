@@ -9,7 +9,7 @@ extension SQLiteWriter {
     private static let maximumCheckedPages = 1 << 18
 
     /// Checks that the database was not truncated. SQLite detects only whole missing pages, and reads a missing part of
-    /// the last page as zeros, so its keys would silently be absent. While the log is not empty, the database may
+    /// the last page as zeros, so the keys there would silently be absent. While the log is not empty, the database may
     /// legitimately lack pages.
     func requireNotTruncated(_ file: String) throws(StorageError) {
         guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.size(of: "\(file)-wal") == 0 else { return }
@@ -42,8 +42,9 @@ extension SQLiteWriter {
             """, cause: found, path: file)
     }
 
-    /// The quick check reports an unreadable block as a finding, not as an error. It hides nothing: reads that
-    /// need it fail, and the other records can still be served.
+    /// Whether a finding of `quick_check` describes an unreadable block, which SQLite reports as a finding instead of
+    /// an error. Such a block causes no silent loss: reads that need it fail, and the other records can still be
+    /// served.
     static func isReadFailure(_ finding: String) -> Bool {
         // `SQLITE_IOERR_READ` and `SQLITE_IOERR_CORRUPTFS`. Findings for overflow and free list pages have no code.
         ["error code=266", "error code=8458", "failed to get page"].contains { finding.firstRange(of: $0) != nil }
@@ -61,9 +62,10 @@ extension SQLiteWriter {
         return try indexMismatch()
     }
 
-    /// The quick check does not verify the key order, on which lookups depend.
+    /// Describes the first violation of the key order, if any. Lookups depend on that order, but `quick_check` does not
+    /// verify it.
     private func keyOrderViolation() throws(SQLiteError) -> String? {
-        // The index is named, because SQLite may otherwise use one that a user added.
+        // The query names the index, because SQLite may otherwise use an index that a user added.
         let rows = try connection.prepare(
             "SELECT partition, key FROM records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
         defer { rows.finalize() }
@@ -81,8 +83,9 @@ extension SQLiteWriter {
         return nil
     }
 
-    /// The quick check does not compare the index with the table, and a row that the index lacks would be silently
-    /// absent. Each is read in its own order, which is much cheaper than a lookup for every row.
+    /// Compares the index with the table, and describes a mismatch. `quick_check` omits this, and a row that the index
+    /// lacks would be silently absent. Index and table are each read in their own order, which is much cheaper than a
+    /// lookup for every row.
     private func indexMismatch() throws(SQLiteError) -> String? {
         guard connection.format == .rowids else { return nil }
         let index = try digest(of: "records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")

@@ -27,9 +27,9 @@ extension SQLiteWriter {
         }
     }
 
-    /// Inserts mostly follow inserts, and overwrites follow overwrites, so the previous put determines which statement
-    /// is tried first. An update is cheaper for an existing key. The upsert works in both cases, and reports which one
-    /// occurred.
+    /// Stores a record, and returns the change in the number of records. Inserts mostly follow inserts, and overwrites
+    /// follow overwrites, so the previous put determines which statement is tried first. An update is cheaper for an
+    /// existing key. The upsert works in both cases, and reports whether it replaced a record.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
         if replacedLast {
             try run(connection.statement(.update), partition, key, record)

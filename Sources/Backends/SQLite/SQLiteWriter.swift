@@ -5,13 +5,13 @@ import KVProtocols
 /// The only connection that writes and checkpoints. Two such connections running concurrently could trigger SQLite's
 /// WAL-reset bug, which is fixed only in 3.51.3 and later.
 ///
-/// `@unchecked Sendable`: it is held in a `Mutex` and is used only while that lock is held. SQLite calls the hook that
-/// writes `logPages` within a commit, and the function that writes `replaced` within a statement, so both run under the
-/// same lock.
+/// `@unchecked Sendable`: the writer is held in a `Mutex` and is used only while that lock is held. SQLite calls the
+/// hook that writes `logPages` within a commit, and the function that writes `replaced` within a statement, so both run
+/// under the same lock.
 final class SQLiteWriter: @unchecked Sendable {
-    /// A checkpoint copies the log into the database after this many pages.
+    /// The log length, in pages, at which a checkpoint copies the log into the database.
     private let checkpointPages: Int32
-    /// Once the log has this many pages, a checkpoint also waits for readers, so that the log restarts instead of
+    /// The log length, in pages, at which a checkpoint also waits for readers, so that the log restarts instead of
     /// growing.
     private let restartPages: Int32
     /// How long a batch waits for another program's transaction, in milliseconds. The caller then retries.
@@ -19,16 +19,17 @@ final class SQLiteWriter: @unchecked Sendable {
 
     let connection: SQLiteConnection
     private var growth: SQLiteGrowth = SQLiteGrowth()
-    /// Pages in the log, written by SQLite's hook at each commit.
+    /// The number of pages in the log, which the WAL hook updates at each commit.
     private let logPages = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
-    /// The log length, in pages, at which a checkpoint next waits for readers. It is raised while a reader persists, so
-    /// that not every batch has to wait.
+    /// The log length, in pages, at which a checkpoint next waits for readers. It is raised while a long-running reader
+    /// blocks the restart, so that not every batch has to wait.
     private var nextRestart: Int32
     /// Whether another program has been reading for so long that the log can't restart.
     var isLogHeld: Bool { nextRestart > restartPages }
 
-    /// An SQL function that returns its argument and counts its calls. It reveals, within the same statement, that a
-    /// put replaced a record, which SQLite itself doesn't report. Only the write connection has it.
+    /// The name of an SQL function that returns its argument and counts its calls. The count reveals, within the same
+    /// statement, that a put replaced a record, which SQLite itself doesn't report. Only the write connection defines
+    /// the function.
     static let replacedFunction = "kv_replaced"
     /// Whether the last put replaced a record. This is derived from `replaced`, which counts SQLite's calls of
     /// `replacedFunction` within a statement.
@@ -97,7 +98,7 @@ final class SQLiteWriter: @unchecked Sendable {
         return true
     }
 
-    /// Records that the log has restarted, so the next batch is the first one in it.
+    /// Records that the log has restarted, so the next batch is written at its beginning.
     private func resetLogCounters() {
         logPages.pointee = 0
         nextRestart = restartPages
@@ -136,9 +137,9 @@ final class SQLiteWriter: @unchecked Sendable {
             growth.commit()
         } catch {
             try rollBack(after: error)
-            // A full disk fails the commit before its commit mark is written, and a failed sync reports a different
-            // code. The mark has been written only if the WAL index had no space. A crash may then restore the batch,
-            // which leads to the same state as retrying it.
+            // A full disk fails the commit before the commit mark is written, and a failed sync reports a different
+            // code. The only exception is a lack of space for the WAL index, which is detected after the mark is
+            // written. A crash may then restore the batch, which leads to the same state as retrying the batch.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }
@@ -189,7 +190,7 @@ final class SQLiteWriter: @unchecked Sendable {
         return false
     }
 
-    /// Checkpoints the whole log into the database and truncates it, before anything is read.
+    /// Checkpoints the whole log into the database and truncates the log, before anything is read.
     ///
     /// A process that exited before its log was synced, or because the sync failed, leaves transactions that are
     /// visible but may not be on disk. Later transactions would be appended after them, and a power failure would lose

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// The parts that a store may contain, so that a write finds the parts that it replaces without a backend lookup.
+/// The keys of the parts that a store may contain, so that a write finds the parts that it replaces without a backend
+/// lookup.
 struct PartIndex {
     private var parts: [PartitionID: [UInt64: Set<Key>]] = [:]
     private(set) var count = 0

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// How a long value is stored as several records of its partition.
+/// How a long value is stored as several records (*parts*) of its partition.
 ///
 /// The key's own record holds a *stub*: the store's secret, the original record's checksum and the number of parts, in
 /// 24 little-endian bytes. A part's key is `~~SECRET/OWNER/VERSION-CHECKSUM-COUNT/INDEX{TAG}`, where OWNER is a hash of
 /// the key and TAG selects the partition. Clients never learn the secret, so their keys and values cannot be mistaken
-/// for parts or stubs. Each value has its own part keys, so the old one is intact until its stub is replaced.
+/// for parts or stubs. Each value has its own part keys, so the previous value is intact until its stub is replaced.
 ///
 /// From release 0.5.0 on, a new secret ends with `signature`, so a stub is recognized even if the secret is lost. A
 /// client's value that looks like such a stub is itself stored as a part.
@@ -47,14 +47,14 @@ struct PartLayout: Sendable {
         prefix = Array("~~\(secret.map { String($0, radix: 16) }.joined())/".utf8)
     }
 
-    /// A key that sorts after all parts, and before every other key that sorts after them.
+    /// The upper bound of the part keys. It sorts after all parts, and before any other key that follows the parts.
     var end: Key { Key(unchecked: prefix + [UInt8(ascii: "~")]) }
 
     func bytes(of stub: Stub) -> [UInt8] {
         secret + withUnsafeBytes(of: (stub.checksum.littleEndian, stub.count.littleEndian)) { Array($0) }
     }
 
-    /// `nil` for an ordinary record.
+    /// Decodes the record's stub; `nil` for an ordinary record.
     func stub(in record: Record?) -> Stub? {
         guard let value = record?.value, value.count == Self.stubLength, value.starts(with: secret) else { return nil }
         let (checksum, count) = value.withUnsafeBytes {
@@ -67,7 +67,7 @@ struct PartLayout: Sendable {
         PartitionDigest.hash(key, .zero, seed: secret.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
-    /// `nil` unless the key belongs to a part.
+    /// The hash of the key to which a part belongs; `nil` unless `key` is the key of a part.
     func owner(ofPart key: Key) -> UInt64? {
         guard key.hasPrefix(prefix) else { return nil }
         let digits = key.bytes.dropFirst(prefix.count).prefix { $0 != UInt8(ascii: "/") }
@@ -78,7 +78,8 @@ struct PartLayout: Sendable {
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
         let value = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
         let start = prefix + "\(String(owner(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8
-        // A backend may derive the partition from the key. The numbers below a million cover all slots.
+        // The hash tag is needed because a backend may derive the partition from the key. The numbers below a million
+        // cover all slots.
         let tag = (0..<1_000_000).first { Key(unchecked: Array("\($0)".utf8)).partition(of: partitions) == partition }
         return { Key(unchecked: start + "\($0){\(tag ?? 0)}".utf8) }
     }

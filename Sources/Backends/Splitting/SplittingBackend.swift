@@ -1,7 +1,7 @@
 package import KVProtocols
 import Synchronization
 
-/// Lets a backend with a low `maximumValueLength` store every value that a cluster accepts, by splitting longer ones
+/// Lets a backend with a low `maximumValueLength` store every value that a cluster accepts, by splitting longer values
 /// into several records (`PartLayout`).
 ///
 /// A replica cannot reject a long value, because other nodes may have acknowledged it, possibly before this node joined
@@ -18,16 +18,16 @@ package final class SplittingBackend: StorageBackend {
     private let partitions: Int
     private let partLength: Int
     private let begin: @Sendable () throws(StorageError) -> UInt64
-    /// Set before the first part is written.
+    /// The layout of the parts, which is set before the first part is written.
     private let layout = Mutex<PartLayout?>(nil)
-    /// Held during a batch.
+    /// The index of the parts. Its lock is held for the duration of a batch.
     private let index = Mutex(PartIndex())
     private let partCount = Atomic(0)
 
-    /// Lists the stored parts. The caller closes `backend` if this throws.
+    /// Wraps `backend` and indexes its stored parts. The caller closes `backend` if this throws.
     /// - Parameters:
     ///   - hasBegun: whether `begin` has been called for this store before.
-    ///   - begin: called before the first value is split. It returns a random number.
+    ///   - begin: called before the first value is split. It returns a random number for the store's secret.
     package init(
         _ backend: any StorageBackend, partitions: Int, hasBegun: Bool = false,
         begin: @escaping @Sendable () throws(StorageError) -> UInt64
@@ -54,7 +54,8 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    /// Without the secret, the stubs of earlier releases would be mistaken for values, and all parts for ordinary keys.
+    /// Throws if the store contains parts although its secret is lost. Without the secret, the stubs of earlier
+    /// releases would be mistaken for values, and all parts for ordinary keys.
     private func requireNoParts() throws(StorageError) {
         for number in 0..<partitions {
             var request = ScanRequest(
@@ -108,7 +109,7 @@ package final class SplittingBackend: StorageBackend {
     private func complete(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         guard stored?.value?.count == PartLayout.stubLength else { return stored }
         guard let layout = layout.withLock({ $0 }) else { return try ordinary(stored) }
-        // A batch may be replacing the parts. The last attempt locks out batches, so its failure is real.
+        // A batch may be replacing the parts. The last attempt locks out batches, so its failure means corruption.
         if let record = try join(stored, partition, key, layout) { return record }
         if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
         return try index.withLock { _ throws(StorageError) in
@@ -119,13 +120,15 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
+    /// Returns `stored`, which is expected to be an ordinary record.
     /// - Throws: `.damaged` for a stub whose secret is not this store's.
     private func ordinary(_ stored: Record?) throws(StorageError) -> Record? {
         guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
         return stored
     }
 
-    /// The whole record, or `stored` if it is not a stub. The outer `nil` means that a part is missing or wrong.
+    /// The record reassembled from its parts, or `stored` if that is not a stub. The outer `nil` means that a part is
+    /// missing or wrong.
     private func join(
         _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
     ) throws(StorageError) -> Record?? {
@@ -141,7 +144,8 @@ package final class SplittingBackend: StorageBackend {
         return record.isIntact(for: key) ? .some(record) : nil
     }
 
-    /// Without values, the entry of a long value has the checksum of its stub.
+    /// Scans without exposing parts. If no values are requested, the entry of a long value has the checksum of its
+    /// stub.
     package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         var request = request
         while true {
@@ -179,7 +183,8 @@ package final class SplittingBackend: StorageBackend {
 
     // MARK: Writing
 
-    /// A crash can leave parts without a stub. They are deleted when the node repeats the batch from its journal.
+    /// Applies the batch, splitting long values. A crash can leave parts without a stub, which are deleted when the
+    /// node replays the batch from its journal.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.longestValue)
         try index.withLock { index throws(StorageError) in
@@ -219,7 +224,7 @@ package final class SplittingBackend: StorageBackend {
     }
 
     /// The operations that replace `operation`, in order: write the new parts, write or purge the key's own record, and
-    /// delete its other parts.
+    /// delete the key's obsolete parts.
     private func split(_ operation: StorageOperation, _ layout: PartLayout, _ index: inout PartIndex)
         -> [StorageOperation]
     {

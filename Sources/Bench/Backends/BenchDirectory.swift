@@ -18,7 +18,7 @@ struct BenchDirectory: Sendable {
 
     init(existing path: String) { self.path = path }
 
-    /// The disk space of all blocks allocated in the directory.
+    /// The disk space that is allocated in the directory, in bytes.
     func allocatedBytes() throws(StorageError) -> UInt64 {
         var total: UInt64 = 0
         try BenchDirectory.walk(path) { entry, status in

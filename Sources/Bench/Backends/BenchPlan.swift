@@ -33,9 +33,9 @@ package struct BenchPlan: Sendable {
     package var mixes = BenchMix.allCases
     /// Lengths of values in bytes.
     package var sizes = [16, 100, 1024, 65536]
-    /// The numbers of concurrent callers; the operations of that many callers form one batch.
+    /// The numbers of concurrent callers to measure. A batch has one operation per caller.
     package var writers = [1, 64]
-    /// The time spent in calls after which a cell ends, unless it reaches `operations` first.
+    /// The time limit of a cell, counting only the time spent in calls. A cell ends earlier if it reaches `operations`.
     package var seconds = 0.5
     package var operations = Int.max
     package var rounds = 5
@@ -67,7 +67,7 @@ package struct BenchPlan: Sendable {
     }
 }
 
-/// One measurement, repeated for every contender and in every round.
+/// One combination of value size, mix and number of writers, which is measured for every contender in every round.
 package struct BenchCell: Hashable, Sendable {
     package let size: Int
     package let mix: BenchMix
@@ -87,21 +87,21 @@ package struct BenchCell: Hashable, Sendable {
 /// The result of one contender in one round.
 package struct BenchResult: Sendable {
     package var operations = 0
-    /// The time that one thread spent in calls. Operations per second are the total of all threads.
+    /// The time that one thread spent in calls. `operations` is the total of all threads, and so is `rate`.
     package var seconds = 0.0
-    /// The CPU time of those calls, including system calls.
+    /// The CPU time of the measured calls, including system calls.
     package var cpuSeconds = 0.0
     package var latency = LatencyHistogram()
     /// The bytes of keys and values that were submitted for storage.
     package var bytesStored: UInt64 = 0
-    /// The bytes that this process wrote to disks according to the kernel; `nil` where it doesn't count them.
+    /// The bytes that this process wrote to disks according to the kernel; `nil` if the kernel doesn't count them.
     package var bytesWritten: UInt64?
     /// The bytes allocated in the directory after the measurement.
     package var bytesOnDisk: UInt64?
     /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer, because a load stops at the time limit.
     package var storedKeys: Int?
-    /// The growth of this process's own resident memory, and of the files mapped into it; `nil` if the system doesn't
-    /// report it.
+    /// The growth in bytes of this process's private resident memory, and of its resident file mappings; `nil` if the
+    /// system doesn't report them.
     package var ownMemory: Int64?
     package var mappedMemory: Int64?
 

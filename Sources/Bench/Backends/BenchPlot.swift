@@ -7,7 +7,7 @@ import KVMeasure
 package struct BenchPlot {
     struct Entry {
         var label: String
-        /// Values in ascending order. A line joins them all, and the one at index `mark` is drawn as a mark.
+        /// Values in ascending order. A line joins them all, and the value at index `mark` is drawn as a mark.
         var metrics: [Double]
         var mark: Int
         var isBaseline: Bool
@@ -80,7 +80,7 @@ package struct BenchPlot {
         return decade < 0 ? 1 / value : value
     }
 
-    /// Implemented here because the standard library has no logarithm. Accurate to a tenth of a pixel.
+    /// The decimal logarithm, which the standard library lacks. Accurate to a tenth of a pixel.
     private static func log10(_ value: Double) -> Double {
         let z = (value.significand - 1) / (value.significand + 1)
         var term = z

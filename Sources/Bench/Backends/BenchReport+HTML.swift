@@ -24,8 +24,8 @@ extension BenchReport {
         .base circle{fill:var(--back);stroke:var(--base);stroke-width:2}
         """
 
-    /// A table with contenders that have a baseline as rows and cells as columns: the cost of an operation as a
-    /// multiple of the baseline's.
+    /// A table of the cost per operation as a multiple of the baseline's cost, with a row for each cell and a column
+    /// for each contender that has a baseline.
     private var ratioTable: String {
         let judged = contenders.filter { $0.baseline != nil }
         guard !judged.isEmpty else { return "" }

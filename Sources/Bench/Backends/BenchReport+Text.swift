@@ -7,7 +7,8 @@ extension BenchReport {
         "written/byte", "stored keys", "disk/key", "own memory", "mapped",
     ]
 
-    /// A row's results, in the order of `columns`. "n/a" marks an unavailable result, and "" one that does not apply.
+    /// A row's results, in the order of `columns`. "n/a" marks an unavailable result, and "" a result that does not
+    /// apply.
     func metrics(_ row: Row) -> [String] {
         let latency = row.latency
         let time = { (fraction: Double) in BenchFormat.duration(nanoseconds: Double(latency.percentile(fraction))) }

@@ -34,7 +34,7 @@ package struct BenchReport: Sendable {
         package var bytesOnDisk: Double? { BenchReport.median(rounds.map { $0.bytesOnDisk.map { Double($0) } }) }
         package var storedKeys: Double? { BenchReport.median(rounds.map { $0.storedKeys.map { Double($0) } }) }
 
-        /// `nil` if a round left no keys.
+        /// The median disk usage per key, in bytes; `nil` if a round left no keys.
         package var bytesPerKey: Double? {
             BenchReport.median(
                 rounds.map { round in
@@ -51,7 +51,7 @@ package struct BenchReport: Sendable {
     package let contenders: [BenchContender]
     /// Names and values that describe the machine.
     package let machine: [(String, String)]
-    /// In the order of their first measurement; complete after a run.
+    /// The rows in the order of their first measurement; complete after a run.
     package private(set) var rows: [Row] = []
 
     package init(plan: BenchPlan, contenders: [BenchContender], machine: [(String, String)]) {
@@ -87,7 +87,8 @@ package struct BenchReport: Sendable {
         ratio(row) { own, base in own.rate > 0 ? base.rate / own.rate : nil }
     }
 
-    /// The ratio of CPU times, which shows the remaining difference when both do the same disk I/O.
+    /// The CPU time per operation as a multiple of the baseline's. It shows the overhead that remains when a backend
+    /// and its baseline do the same disk I/O.
     package func processorRatio(_ row: Row) -> BenchSpread? {
         ratio(row) { own, base in
             base.cpuTimePerOperation > 0 ? own.cpuTimePerOperation / base.cpuTimePerOperation : nil

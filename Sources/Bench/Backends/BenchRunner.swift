@@ -31,7 +31,7 @@ package struct BenchRunner: Sendable {
         self.directory = directory
     }
 
-    /// The cells of one size in order: each uses the store that the previous one left.
+    /// The cells of one value size, in order. Each cell uses the store as the previous cell left it.
     private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
             // The other mixes use the store of the last load.

@@ -108,9 +108,9 @@ extension BenchStore {
 
 /// The work of one reader thread.
 struct ReadLoop: Sendable {
-    /// The number of reads between two clock readings, each of which costs a tenth as much as a fast read.
+    /// The number of reads that are timed together, because reading the clock costs a tenth as much as a fast read.
     private static let run = 256
-    /// The number of reads after each run that are timed individually, for the percentiles.
+    /// The number of individually timed reads after each group of reads, for the percentiles.
     private static let singles = 16
 
     let keys: BenchKeys
@@ -148,7 +148,7 @@ struct ReadLoop: Sendable {
         }
     }
 
-    /// Times `count` further reads as a whole.
+    /// Performs `count` further reads, and times them together.
     mutating func reads(_ reader: any BenchReader, count: Int) throws(StorageError) {
         let start = BenchClock.now()
         for _ in 0..<count { try read(reader) }
@@ -180,7 +180,7 @@ struct ReadLoop: Sendable {
         }
     }
 
-    /// How many entries a page after the key must have.
+    /// The number of entries that a page must have if it starts after the key at `index`.
     private func expected(after index: Int) -> Int {
         var end = index + 1
         while end < keys.keys.count, end - index <= BenchPlan.pageEntries,

@@ -39,9 +39,9 @@ package struct BenchContender: Sendable {
     package let baseline: String?
     /// A sentence for the report about the cost of a write and a read.
     package let summary: String
-    /// Whether this is one of the program's backends, as opposed to a baseline.
+    /// Whether this is a backend, as opposed to a baseline.
     package let isBackend: Bool
-    /// Opens the target in an empty directory with mode 0700, or in one that it filled before.
+    /// Opens the target in an empty directory with mode 0700, or in a directory that the target filled before.
     package let open: @Sendable (_ directory: String) throws(StorageError) -> any BenchTarget
 
     package init(

@@ -22,7 +22,7 @@ enum BenchValues: Sendable {
         }
     }
 
-    /// The same arguments always give the same bytes.
+    /// Generates the value of record `number` for the key at `index`. The same arguments always give the same bytes.
     func value(_ index: Int, number: UInt64) -> [UInt8] {
         if case .sampled(let values) = self { return values[index] }
         let length = length(index)

@@ -1,12 +1,13 @@
 package import KVProtocols
 import KVMeasure
 
-/// The keys of every store of one size, in the order in which a node flushes them: by partition, then by bytes.
+/// The keys that all stores of one value size contain, in the order in which a node flushes them: by partition, then by
+/// bytes.
 package struct BenchKeys: Sendable {
     /// The default number of partitions of a cluster.
     package static let partitions = 64
 
-    /// 16 bytes each.
+    /// The keys. A generated key has 16 bytes.
     package let keys: [Key]
     package let partitions: [PartitionID]
 
@@ -32,7 +33,7 @@ package struct BenchKeys: Sendable {
     }
 }
 
-/// Generates the operations for one store, and tracks the content that they leave. Any record can be regenerated from
+/// Generates the operations for one store, and tracks the store's expected content. Any record can be regenerated from
 /// its number, for verification.
 struct BenchWorkload: Sendable {
     let keys: BenchKeys
@@ -50,7 +51,7 @@ struct BenchWorkload: Sendable {
 
     var count: Int { keys.keys.count }
 
-    /// Puts of new records for the keys in `range`.
+    /// Returns puts of new records for the keys in `range`.
     mutating func puts(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
             number += 1
@@ -59,7 +60,7 @@ struct BenchWorkload: Sendable {
         }
     }
 
-    /// Has the effect of `puts` on the expected content, for records that an earlier process stored.
+    /// Updates the expected content as `puts` would, for records that an earlier process stored.
     mutating func assumeStored(_ range: some Sequence<Int>) {
         for index in range {
             number += 1

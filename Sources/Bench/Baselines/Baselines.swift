@@ -8,7 +8,7 @@ import KVProtocols
 /// the library returns into a per-thread buffer. A *checked* baseline also does the work that the contract requires of
 /// every backend's read: it verifies the checksum and returns a newly allocated record.
 package enum Baselines {
-    /// A backend's baselines: the plain one, then the checked one. Empty if it has none.
+    /// A backend's baselines: first the plain baseline, then the checked baseline. Empty if the backend has none.
     package static func of(backend type: String) -> [BenchContender] {
         switch type {
         case "file":

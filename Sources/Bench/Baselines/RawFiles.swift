@@ -6,7 +6,7 @@ import Synchronization
 
 /// The minimal system calls for a durable store with one file per key, in the file backend's layout.
 final class RawFiles: BenchTarget {
-    /// For this many files or more, one sync of the file system replaces one sync per file, as in the backend.
+    /// The minimum number of files for which one sync of the file system replaces one sync per file, as in the backend.
     private static let syncfsThreshold = 32
     static let attribute = "user.kv.record"
 
@@ -120,7 +120,7 @@ final class RawFiles: BenchTarget {
 
     private static func name(_ number: Int) -> String { String(number, radix: 16) }
 
-    /// In the benchmark's keys, only the slash needs escaping.
+    /// Runs `body` with the key's file name. In the benchmark's keys, only the slash needs escaping.
     static func withName<Result>(_ key: Key, _ body: (UnsafePointer<CChar>) -> Result) -> Result {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: key.bytes.count * 3 + 1) { name in
             var count = 0

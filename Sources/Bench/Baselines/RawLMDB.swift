@@ -4,7 +4,7 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 
-/// LMDB's calls and nothing else. The map is large from the start, so that it never has to grow.
+/// Direct LMDB calls. The map is large from the start, so that it never has to grow.
 ///
 /// `@unchecked Sendable`: the handle is constant, and LMDB's environments may be used by any thread.
 final class RawLMDB: BenchTarget, @unchecked Sendable {
@@ -54,7 +54,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", directory)
     }
 
-    /// Not inlined, so that nothing is copied.
+    /// Applies one operation. Not inlined, so that nothing is copied.
     @inline(never)
     private func apply(
         _ item: borrowing OperationInPlace, _ transaction: OpaquePointer?, _ cursor: OpaquePointer?
@@ -82,7 +82,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         }
     }
 
-    /// The key in the backend's layout: the big-endian partition, then the key's bytes.
+    /// Runs `body` with the key in the backend's layout: the big-endian partition, then the key's bytes.
     @inline(__always)
     static func withKey<Result>(_ partition: PartitionID, _ key: Key, _ body: (inout MDB_val) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: Key.maximumLength + 2, alignment: 8) { buffer in
@@ -105,7 +105,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
     func close() throws(StorageError) { mdb_env_close(environment) }
 }
 
-/// One thread's transaction, renewed for each read.
+/// A reader with one transaction, which is renewed for each read.
 private final class RawLMDBReader: BenchReader {
     private let transaction: OpaquePointer
     private let records: MDB_dbi

@@ -14,7 +14,8 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
             checksum INTEGER NOT NULL, value BLOB, UNIQUE (partition, key)
         );
         """
-    /// `INSERT OR REPLACE` would give an overwritten row a new rowid, and so rewrite the index too.
+    /// The statement for a put. It avoids `INSERT OR REPLACE`, which would give an overwritten row a new rowid, and so
+    /// rewrite the index too.
     private static let upsert = """
         INSERT INTO records VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT (partition, key) DO UPDATE SET
             ballot_counter = ?3, ballot_node = ?4, sequence = ?5, expires_at_ms = ?6, checksum = ?7, value = ?8
@@ -101,7 +102,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         }
     }
 
-    /// Keys and values are bound without a copy, as they outlive the step.
+    /// Applies one operation. Keys and values are bound without a copy, because they outlive `sqlite3_step`.
     private func apply(_ operation: StorageOperation) throws(StorageError) {
         switch operation {
         case .put(let partition, let key, let record):

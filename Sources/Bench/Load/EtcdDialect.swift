@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// etcd's JSON gateway: keys and values in base64.
+/// The protocol of etcd's JSON gateway, with keys and values in base64.
 struct EtcdDialect: LoadDialect {
     private let names: LoadNames
     private let host: [UInt8]
@@ -53,7 +53,7 @@ struct EtcdDialect: LoadDialect {
             let start = names.bytes(number, dropping: 2)
             body.writeBase64(start)
             body.writeStaticString(#"","range_end":""#)
-            // Names end in digits, so the next byte must not be one.
+            // Only digits follow the prefix, so the range ends at ":", the byte after "9".
             body.writeBase64(start + [UInt8(ascii: ":")])
             body.writeStaticString(#"","limit":""#)
             body.writeString(String(1 + random.below(100)))

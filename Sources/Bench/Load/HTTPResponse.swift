@@ -47,7 +47,8 @@ struct HTTPResponse {
         }
     }
 
-    /// The body assembled from the chunks after `start`, and the total length.
+    /// Decodes the chunks that begin at `start`. Returns the body and the length of the whole response; `nil` if the
+    /// response is incomplete.
     private static func unchunked(
         _ buffer: ByteBuffer, from start: Int
     ) throws(LoadProtocolError) -> (ByteBuffer, Int)? {
@@ -89,8 +90,8 @@ struct HTTPResponse {
         return count
     }
 
-    /// The line that starts at `place`, without its terminator, and the start of the next line; `nil` if it is
-    /// incomplete.
+    /// The line that starts at the given offset, without its terminator, and the start of the next line; `nil` if the
+    /// line is incomplete.
     private static func line(
         _ bytes: ByteBufferView, from place: Int
     ) throws(LoadProtocolError) -> (ByteBufferView, Int)? {

@@ -23,7 +23,7 @@ struct IdleConnectionQueue<Dialect: LoadDialect> {
         return connection
     }
 
-    /// O(n), for closed connections and for the end of a phase.
+    /// Removes the matching connections in O(n). Used for closed connections and at the end of a phase.
     mutating func remove(where isGone: (LoadConnection<Dialect>) -> Bool) {
         ring.removeFirst(head)
         head = 0

@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// This store's protocol over HTTP, with records as JSON.
+/// kvstore's HTTP protocol, with records as JSON.
 struct KVDialect: LoadDialect {
     private let names: LoadNames
     private let host: [UInt8]

@@ -9,7 +9,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     struct Pending {
         var question: LoadRequestContext
         var number: Int
-        /// When it was due to be sent, in nanoseconds.
+        /// The time at which the operation was due to be sent, in nanoseconds.
         var due: UInt64
         var sent: UInt64
     }
@@ -40,8 +40,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
-    /// Fails an operation that has timed out. The connection can no longer be used, because the response may still
-    /// arrive.
+    /// Fails the pending operation if it was sent before `time`, and closes the connection, because the response may
+    /// still arrive.
     func expire(before time: UInt64) {
         guard let pending, pending.sent < time else { return }
         abandon(.failed("request timed out"))
@@ -101,8 +101,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
                 }
                 return
             }
-            // The buffer must be empty before the next request, because leftover bytes would be mistaken for its
-            // response.
+            // The buffer must be empty before the next request, because leftover bytes would be mistaken for that
+            // request's response.
             guard buffer.readableBytes == 0 else { throw LoadProtocolError("multiple responses to one request") }
             handleResponse(response)
         } catch {

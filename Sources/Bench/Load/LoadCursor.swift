@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// Yields unique record numbers in ascending order: every `step`th, starting at `next`. If each server holds only some
-/// of the records, it yields only those of one server.
+/// Yields unique record numbers in ascending order: every `step`th number, starting at `next`. If each server holds
+/// only some of the records, a cursor yields only the records of one server.
 struct LoadCursor: Sendable {
     private(set) var next: Int
     let step: Int
     let end: Int
 
-    /// - Returns: `nil` when none is left.
+    /// - Returns: the next number that satisfies `isHeld`; `nil` if none is left.
     mutating func take(where isHeld: (Int) -> Bool) -> Int? {
         while next < end {
             let number = next

@@ -3,7 +3,7 @@ import NIOCore
 
 /// The protocol of a server: encodes requests and interprets responses.
 protocol LoadDialect: Sendable {
-    /// Appends the request for a record. For `modify` it is the read.
+    /// Appends the request for record `number`. For `modify`, appends only the read.
     func write(
         _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom)
 
@@ -33,9 +33,9 @@ struct LoadResponse: Equatable {
         case done
         /// There is no such record.
         case missing
-        /// Another client wrote in between.
+        /// A conditional write failed, because another client changed the record after the read.
         case conflict
-        /// An error, with the server's name for it.
+        /// The request failed. The associated value names the error.
         case failed(String)
         /// The response reports success but has the wrong content.
         case wrong(String)
@@ -52,7 +52,7 @@ enum LoadLimits {
     static let longestBody = 64 << 20
     /// The longest response, including its headers and chunk framing.
     static let longestResponse = 2 * longestBody
-    /// The limit for a status line, a chunk length or an error.
+    /// The maximum length of a status line, a chunk header or an error message.
     static let longestLine = 4 << 10
 }
 
@@ -71,6 +71,7 @@ struct LoadNames: Sendable {
 
     var length: Int { prefix.count + LoadNames.digits }
 
+    /// The key of record `number`.
     /// - Parameter dropping: the number of digits to omit at the end, for the common prefix of 10^dropping records.
     func bytes(_ number: Int, dropping: Int = 0) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: length) { buffer, count in
@@ -89,7 +90,7 @@ struct LoadNames: Sendable {
 enum LoadValues {
     private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
-    /// Generates 2 to 64 different values, with at most 4 MiB in total unless two exceed that.
+    /// Generates 2 to 64 different values. Together they take at most 4 MiB, unless two values already exceed that.
     static func make(bytes: Int, seed: UInt64) -> [[UInt8]] {
         var random = BenchRandom(seed: seed)
         return (0..<max(2, min(64, (4 << 20) / bytes))).map { _ in
@@ -99,7 +100,7 @@ enum LoadValues {
 }
 
 extension ByteBuffer {
-    /// RFC 4648, with padding.
+    /// Appends the bytes as Base64 (RFC 4648), with padding.
     mutating func writeBase64(_ bytes: [UInt8]) {
         for start in stride(from: 0, to: bytes.count, by: 3) {
             let left = bytes.count - start

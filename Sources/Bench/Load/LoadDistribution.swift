@@ -5,7 +5,7 @@ import KVMeasure
 /// The distribution of the requested records.
 package enum LoadDistribution: String, CaseIterable, Sendable {
     case uniform
-    /// A few records, scattered over all of them, are much more popular than others.
+    /// A few records, scattered over the key space, are much more popular than the rest.
     case zipfian
     /// As `zipfian`, with the newest records most popular.
     case latest
@@ -67,7 +67,8 @@ struct LoadChooser: Sendable {
 
     mutating func below(_ bound: Int) -> Int { random.below(bound) }
 
-    /// - Parameter inserted: numbers of records inserted since the beginning, oldest first.
+    /// Chooses the next record.
+    /// - Parameter inserted: the numbers of the records that were inserted during the run, oldest first.
     mutating func next(inserted: [Int]) -> Int {
         switch distribution {
         case .uniform: return random.below(records)
@@ -83,12 +84,13 @@ struct LoadChooser: Sendable {
         }
     }
 
+    /// Chooses the next record that satisfies `isHeld`.
     /// - Parameter isHeld: must be true for at least one of the original records.
     mutating func next(inserted: [Int], where isHeld: (Int) -> Bool) -> Int {
         var number = next(inserted: inserted)
         var draws = 1
         while !isHeld(number) {
-            // A server may hold only a few records, none of which is ever drawn.
+            // Falls back to a linear search, because a server may hold only records that are never drawn.
             number = draws < LoadChooser.attempts ? next(inserted: inserted) : (number + 1) % records
             draws += 1
         }

@@ -9,7 +9,7 @@ package enum LoadOperation: String, CaseIterable, Sendable {
     case scan
     /// A read, and then a write that succeeds only if no other client wrote in between.
     case modify
-    /// Atomically writes a record and its companion.
+    /// Atomically writes a record and a second, related key.
     case transact
     /// Atomically increments two counters.
     case count
@@ -17,10 +17,10 @@ package enum LoadOperation: String, CaseIterable, Sendable {
     var place: Int { LoadOperation.allCases.firstIndex(of: self) ?? 0 }
 }
 
-/// The shares of a client's operations, and their distribution over the records.
+/// A workload: the proportions of the operations, and their distribution over the records.
 package struct LoadMix: Sendable, Hashable {
     package var name: String
-    /// The shares in percent, which add up to 100.
+    /// The percentage of each operation. The values add up to 100.
     package var shares: [LoadOperation: Int]
     package var distribution: LoadDistribution
 

@@ -1,4 +1,4 @@
-/// A phase of the workers' load.
+/// One phase of a run, as a worker sees it.
 struct LoadPhase: Sendable {
     enum Kind: Sendable {
         /// Puts every record once, then ends.
@@ -19,7 +19,7 @@ struct LoadPhase: Sendable {
     /// The delay of this worker's first operation after `begin`, in nanoseconds.
     var offset = 0.0
 
-    /// When a worker's operation is due.
+    /// The time at which the worker's operation `number` is due.
     func due(_ number: Int) -> UInt64 {
         begin + UInt64((offset + Double(number) * (interval ?? 0)).rounded())
     }

@@ -1,6 +1,6 @@
 /// The parameters of a measurement.
 package struct LoadPlan: Sendable {
-    /// `host:port` of every server; connections are spread over them.
+    /// The address of every server. Connections are spread over all servers.
     package var endpoints: [LoadEndpoint] = []
     package var target = LoadTarget.kv
     package var mix = LoadMix.presets[0]
@@ -23,7 +23,7 @@ package struct LoadPlan: Sendable {
 
     package init() {}
 
-    /// All problems that prevent this measurement.
+    /// The validation errors that prevent this plan from running.
     package var problems: [String] {
         var problems: [String] = []
         func demand(_ holds: Bool, _ problem: String) { if !holds { problems.append(problem) } }
@@ -54,11 +54,11 @@ package struct LoadPlan: Sendable {
 
 /// The protocol of the servers.
 package enum LoadTarget: String, CaseIterable, Sendable {
-    /// This store, over HTTP.
+    /// kvstore, over HTTP.
     case kv
     /// etcd 3.4 or newer, over its JSON gateway.
     case etcd
-    /// A Redis cluster, over its own protocol; every connection requests keys that its server holds.
+    /// A Redis cluster, over RESP. Every connection requests only keys that its server holds.
     case redis
 
     var operations: Set<LoadOperation> {
@@ -71,7 +71,7 @@ package enum LoadTarget: String, CaseIterable, Sendable {
         }
     }
 
-    /// The guarantee of an acknowledged write with a server's default settings.
+    /// The durability and consistency guarantees of a server with default settings, as text for the report.
     package var promise: String {
         switch self {
         case .kv: "a write is acknowledged after a quorum has synced it to disk; reads are linearizable"

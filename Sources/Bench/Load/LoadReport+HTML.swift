@@ -30,8 +30,8 @@ extension LoadReport {
         ).svg
     }
 
-    /// Plots percentiles of latency. The horizontal axis is logarithmic in the share of slower operations: one in ten,
-    /// one in a hundred, and so on.
+    /// Plots percentiles of latency. The horizontal axis is logarithmic in the fraction of slower operations: one in
+    /// ten, one in a hundred, and so on.
     private var latencyPlot: String {
         let shares = stride(from: 0.0, through: 4.0, by: 0.1).map { 1 - Self.power(-$0) }
         let curves = LoadOperation.allCases.compactMap { operation -> CurvePlot.Curve? in

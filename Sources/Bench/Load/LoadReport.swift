@@ -127,7 +127,7 @@ package struct LoadReport {
         /// The number of operations that got a response. The percentiles cover these and the operations that were never
         /// sent.
         var count: UInt64
-        /// `null` where a percentile falls among operations that were never sent.
+        /// The latency percentiles; `null` where a percentile falls among operations that were never sent.
         var latencyNs: [String: UInt64?]
         var operations: [String: Operation]
 

@@ -16,20 +16,21 @@ package struct LoadResult: Sendable {
 
     package var perSecond: Double { Double(tally.done) / Double(plan.seconds) }
 
-    /// Why the results are invalid; `nil` if they are valid.
+    /// The reason why the results are invalid; `nil` if they are valid.
     package var fault: String? {
         if tally.done == 0 { return "no operation completed" }
         return tally.wrong > 0 ? "\(tally.wrong) responses were wrong" : nil
     }
 
-    /// The latency that at least this share of operations did not exceed, in nanoseconds. Operations that were due but
-    /// never sent count as slower than all others.
-    /// - Parameter latency: the latencies of the run, or of one kind of operation in it.
+    /// The latency quantile for a fraction from 0 to 1, in nanoseconds. Operations that were due but never sent count
+    /// as slower than all completed operations.
+    /// - Parameter latency: the latencies of the run, or of one kind of operation in the run.
     /// - Returns: `nil` if the percentile falls among the operations that were never sent, or if `latency` is empty.
     func percentile(_ share: Double, _ latency: LatencyHistogram) -> UInt64? {
         let responded = Double(latency.count)
         guard latency.count > 0 else { return nil }
-        // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed ones.
+        // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed
+        // operations.
         let all = responded * (1 + Double(tally.neverSent) / Double(tally.latency.count))
         let place = max(1, (share * all).rounded(.up))
         // Uses the midpoint between two ranks, so that rounding can't reach the next rank.

@@ -92,7 +92,7 @@ package enum LoadRun {
             let (tally, seconds) = try await watch(workers, "loading", plan.records, progress) {
                 LoadPhase(kind: .loading, begin: $0, end: .max, isChecked: true)
             }
-            // A missing record would affect everything that follows.
+            // Loading tolerates no failure, because a missing record would affect all later phases.
             try demand(tally, "loading", tolerating: [])
             result.loading = tally
             result.loadingSeconds = seconds
@@ -107,7 +107,7 @@ package enum LoadRun {
         }
         if plan.warmUpSeconds > 0 {
             let warmUp = phase(plan.warmUpSeconds, isChecked: true)
-            // An overloaded server rejects requests, which the measurement will show.
+            // Status 503 is tolerated: an overloaded server rejects requests, which the measurement will show.
             let tally = try await watch(workers, "warming up", 0, progress, warmUp).0
             try demand(tally, "warming up", tolerating: ["status 503"])
         }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A flag that stops all worker threads together, once their work has become pointless.
+/// A flag that stops all workers after loading has failed.
 final class LoadStopFlag: Sendable {
     private let flag = Atomic<Bool>(false)
 

@@ -2,22 +2,25 @@ package import KVMeasure
 
 /// The results of the operations of one phase.
 package struct LoadTally: Sendable {
-    /// The time from when an operation was due until its response, excluding failures, indexed by position in
-    /// `LoadOperation.allCases`. Responses after the phase's end are included, so that slow operations are not missed.
+    /// A latency histogram for each kind of operation, in the order of `LoadOperation.allCases`. Latency is the time
+    /// from when an operation was due until its response. Failures are excluded. Responses after the phase's end are
+    /// included, so that slow operations are not missed.
     package private(set) var latencies = [LatencyHistogram](
         repeating: LatencyHistogram(), count: LoadOperation.allCases.count)
     /// The number of successes within the phase.
     package private(set) var done = 0
-    /// The conditional writes that lost to another client. They count as done, as do operations on missing records.
+    /// The number of conditional writes that lost to another client. They count as done, as do operations on missing
+    /// records.
     package private(set) var conflicts = 0
     package private(set) var missing = 0
-    /// The number of failed operations, by name.
+    /// The number of failed operations, by error name.
     package private(set) var failures: [String: Int] = [:]
     /// The number of successes in each second of the phase.
     package private(set) var seconds: [Int] = []
     /// The number of operations sent, by server.
     package private(set) var sent: [Int]
-    /// The number of operations that were due within the phase but had no free connection until its end.
+    /// The number of operations that were due within the phase, but for which no connection became free before it
+    /// ended.
     package internal(set) var neverSent = 0
 
     init(servers: Int) { sent = [Int](repeating: 0, count: servers) }
@@ -37,8 +40,9 @@ package struct LoadTally: Sendable {
 
     mutating func send(_ server: Int) { sent[server] += 1 }
 
+    /// Records the outcome of an operation.
     /// - Parameters:
-    ///   - second: the time since the phase began; `nil` after its end.
+    ///   - second: the whole seconds since the phase began; `nil` after its end.
     ///   - latency: in nanoseconds.
     mutating func record(
         _ operation: LoadOperation, _ outcome: LoadResponse.Outcome, latency: UInt64, second: Int?
@@ -57,7 +61,7 @@ package struct LoadTally: Sendable {
         seconds[second] += 1
     }
 
-    /// The names come from servers, so their number and length are limited.
+    /// Counts failures under an error name. The names come from servers, so their number and length are limited.
     mutating func fail(_ name: String, count: Int = 1) {
         let short = String(name.prefix(LoadTally.longestName))
         let isKnown = failures[short] != nil || failures.count < LoadTally.names
@@ -66,10 +70,10 @@ package struct LoadTally: Sendable {
 
     static let wrong = "wrong: "
     private static let longestName = 80
-    /// The maximum number of names, not counting `other`.
+    /// The maximum number of distinct error names, not counting `other`.
     private static let names = 64
 
-    /// Pads `seconds` with zeros up to this length.
+    /// Pads the per-second counts with zeros up to `count` entries.
     mutating func fill(seconds count: Int) {
         while seconds.count < count { seconds.append(0) }
     }

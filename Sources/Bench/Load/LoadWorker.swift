@@ -5,8 +5,8 @@ import Synchronization
 
 /// Drives a set of connections on one event loop. Everything except `finished` is confined to that loop.
 ///
-/// `@unchecked Sendable`: it is passed to the loop once, after which only the loop accesses it, and `finished` is
-/// atomic.
+/// `@unchecked Sendable`: the worker is passed to the loop once, after which only the loop accesses it, and `finished`
+/// is atomic.
 final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of completed operations, for progress reports.
     let finished = Atomic<Int>(0)
@@ -23,7 +23,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     private var idle = IdleConnectionQueue<Dialect>()
     /// The number of operations in flight.
     private var inFlight = 0
-    /// For each server, the time at which this worker lost its last connection to it; `nil` while it has one.
+    /// For each server, the time at which the worker's last connection to that server closed; `nil` while a connection
+    /// is open.
     private var disconnectedSince: [UInt64?]
     private var phase: LoadPhase?
     private var isClosing = false
@@ -140,8 +141,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         return promise.futureResult
     }
 
-    /// Aborts loading if a server stays unreachable, because it would otherwise wait forever. The other phases have a
-    /// fixed duration.
+    /// Aborts loading if a server has been unreachable since before `time`, because loading would otherwise wait
+    /// forever. The other phases have a fixed duration.
     private func giveUp(absentBefore time: UInt64) {
         guard phase?.kind == .loading, !stop.isSet else { return }
         for (server, since) in disconnectedSince.enumerated() where since.map({ $0 < time }) ?? false {
@@ -167,8 +168,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Records a failure that belongs to no operation.
     func failed(_ name: String) { tally.fail(name) }
 
-    /// Gives a free connection its next operation, if one is due. It is also called with a connection that is no longer
-    /// free, because that connection's operation may have been the last of the phase.
+    /// Gives a free connection its next operation, if one is due. Also called for a connection that can no longer be
+    /// used, because that connection's operation may have been the last of the phase.
     private func feed(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
@@ -194,9 +195,9 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         }
     }
 
-    /// Sets one timer for all waiting connections. It is never set for the end of the phase or later, because nothing
-    /// is sent then. It is set only for future times, because a timer that reschedules itself without a delay would
-    /// keep the loop from reading responses.
+    /// Sets one timer for all waiting connections. The timer is never set for the end of the phase or later, because
+    /// nothing is sent then. It is set only for future times, because a timer that reschedules itself without a delay
+    /// would keep the loop from reading responses.
     private func wake(at due: UInt64, _ now: UInt64, _ phase: LoadPhase) {
         guard alarm == nil, due < phase.end, due > now else { return }
         alarm = loop.scheduleTask(in: .nanoseconds(Int64(due - now))) {

@@ -2,7 +2,7 @@ import KVProtocols
 import NIOCore
 import NIOPosix
 
-/// The slots of a server in a Redis cluster.
+/// One master of a Redis cluster, with its slots.
 struct RedisCluster: Equatable {
     var endpoint: LoadEndpoint
     var slots: [ClosedRange<UInt16>]

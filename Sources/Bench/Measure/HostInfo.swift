@@ -12,7 +12,7 @@ package enum HostInfo {
         return field("write_bytes:", in: text)
     }
 
-    /// The resident bytes of this process, and of files mapped into it.
+    /// The resident memory of this process in bytes: private memory, and mapped files.
     package static func memory() -> (own: Int64, mapped: Int64)? {
         guard let text = contents("/proc/self/status"), let own = field("RssAnon:", in: text),
             let files = field("RssFile:", in: text), let shared = field("RssShmem:", in: text)
@@ -20,8 +20,8 @@ package enum HostInfo {
         return (Int64(own) << 10, Int64(files + shared) << 10)
     }
 
-    /// The private resident bytes of this process that are in use. The allocator first returns its free pages, which
-    /// would otherwise hide later allocations.
+    /// The private resident memory that this process is using, in bytes. The allocator first returns its free pages to
+    /// the system, because they would otherwise hide later allocations.
     package static func memoryInUse() -> Int64? {
         // Swift's Glibc module omits malloc.h. The null handle is RTLD_DEFAULT.
         if let trim = dlsym(nil, "malloc_trim") {

@@ -28,8 +28,8 @@ package struct LatencyHistogram: Sendable, Hashable {
         longest = max(longest, other.longest)
     }
 
-    /// The shortest duration that at least the share `fraction` (0 to 1) of operations did not exceed, in nanoseconds.
-    /// The result is at most 0.8% above the exact value, and 0 if nothing was recorded.
+    /// The `fraction` quantile (0 to 1) of the durations, in nanoseconds. The result is at most 0.8% above the exact
+    /// value, and 0 if nothing was recorded.
     package func percentile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
         let wanted = max(1, UInt64((fraction * Double(count)).rounded(.up)))
@@ -41,7 +41,8 @@ package struct LatencyHistogram: Sendable, Hashable {
         return longest
     }
 
-    /// Values below 256 have buckets of width 1. Above that, each power of two has its own 128 buckets.
+    /// The index of a value's bucket. Values below 256 have buckets of width 1. Above that, each power of two has its
+    /// own 128 buckets.
     private static func index(_ value: UInt64) -> Int {
         guard value >= 2 << precision else { return Int(value) }
         let shift = UInt64.bitWidth - 1 - value.leadingZeroBitCount - precision

@@ -45,7 +45,8 @@ package struct CompareCandidate: Sendable {
         }
     }
 
-    /// Also escapes DEL and the C1 controls, which JSON allows but a terminal would interpret.
+    /// Escapes a character for a JSON string. Also escapes DEL and the C1 controls, which JSON allows but a terminal
+    /// would interpret.
     private static func escaped(_ scalar: Unicode.Scalar) -> String {
         switch scalar.value {
         case 0x22, 0x5C: "\\\(scalar)"

@@ -8,7 +8,8 @@ package struct CompareData: Sendable {
     package static let maximumKeys = 5_000_000
     package static let maximumSize = 16 << 20
     package static let maximumSizes = 100
-    /// The limit on the keys and values of a sample, and on generated values unless a key count is given.
+    /// The limit in bytes on the keys and values of a sample. It also limits generated values, unless a key count is
+    /// given.
     package static let budget = 128 << 20
 
     let keys: BenchKeys
@@ -35,7 +36,7 @@ package struct CompareData: Sendable {
 
     package var count: Int { keys.keys.count }
 
-    /// The length of all keys and values.
+    /// The total length of all keys and values.
     package var bytes: Int { (0..<count).reduce(0) { $0 + length($1) } }
 
     /// The length of a key and its value.
@@ -46,10 +47,10 @@ package struct CompareData: Sendable {
         (keys.keys[index], values.value(index, number: UInt64(index + 1)))
     }
 
-    /// Writes the data for the worker processes, which would otherwise have to sample and sort it again.
+    /// Writes the data to a file for the worker processes, which would otherwise have to sample and sort it again.
     ///
-    /// Integers have 32 bits: the number of sizes (0 for a sample), the sizes, and then for each key its length and
-    /// bytes, followed in a sample by the length and bytes of its value.
+    /// The file holds the number of sizes (0 for a sample), the sizes, and then each key's length and bytes. In a
+    /// sample, each key is followed by the length and bytes of its value. Integers have 32 bits.
     package func write(to path: String) throws {
         var file = Data()
         func append(_ number: Int) { withUnsafeBytes(of: UInt32(number)) { file.append(contentsOf: $0) } }

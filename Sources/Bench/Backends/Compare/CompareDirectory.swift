@@ -2,7 +2,7 @@ import Glibc
 package import KVProtocols
 import KVMeasure
 
-/// The user's directory. A comparison touches only one new subdirectory of it.
+/// The directory that the user chose for a comparison. The comparison touches only one new subdirectory.
 package struct CompareDirectory: Sendable {
     private let path: String
 
@@ -19,7 +19,7 @@ package struct CompareDirectory: Sendable {
     /// Names and values that describe the machine and the file system.
     package var machine: [(String, String)] { HostInfo.description(of: path) }
 
-    /// Why results from this directory would mislead; `nil` for a disk.
+    /// A warning if results from this directory would mislead; `nil` if the directory is on a disk.
     package var warning: String? {
         let type = HostInfo.fileSystem(of: path)
         guard type == "tmpfs" || type == "ramfs" else { return nil }
@@ -51,7 +51,7 @@ package struct CompareDirectory: Sendable {
                 "the comparison needs up to \(BenchFormat.bytes(needed)), but only \(BenchFormat.bytes(free)) is "
                     + "free; \(advice)", path: path)
         }
-        // File systems without a fixed number of inodes report none.
+        // File systems without a fixed number of inodes report a total of 0.
         guard !hasFiles || status.f_files == 0 || status.f_favail >= data.count + 1000 else {
             throw StorageError(
                 .full, "the file backend needs an inode per key, but only \(status.f_favail) are free; \(advice)",

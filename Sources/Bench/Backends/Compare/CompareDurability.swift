@@ -1,13 +1,13 @@
 /// Whether a backend keeps acknowledged writes through a power failure. A backend that does not sync wins every write
 /// benchmark, so a plugin is ranked only after it has passed a check.
 package enum CompareDurability: Codable, Hashable, Sendable {
-    /// The backend comes with kvstore, whose tests cover it.
+    /// The backend ships with kvstore, and kvstore's tests cover it.
     case builtIn
     case passed
     /// The backend declares that it keeps no data on disk.
     case notDurable
     case failed(String)
-    /// The check could not run, for this reason.
+    /// The check could not run. The associated value is the reason.
     case notChecked(String)
 
     /// Whether the backend may be ranked and recommended.
@@ -24,7 +24,7 @@ package enum CompareDurability: Codable, Hashable, Sendable {
         }
     }
 
-    /// Why the backend is not recommended, as a clause; `nil` if it may be.
+    /// A clause that explains why the backend is not recommended; `nil` if the backend is eligible.
     var objection: String? {
         switch self {
         case .builtIn, .passed: nil
@@ -34,7 +34,7 @@ package enum CompareDurability: Codable, Hashable, Sendable {
         }
     }
 
-    /// The check's own message. It can contain a plugin's text.
+    /// The durability check's message, which can contain text from a plugin.
     var detail: String? {
         switch self {
         case .builtIn, .passed, .notDurable: nil

@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The explanation for a backend that is shown but not ranked. All its text is safe to print.
 struct CompareExclusion {
-    /// Follows the backend's name in tables and charts.
+    /// The footnote marker that follows the backend's name in tables and charts.
     static let mark = "*"
     private static let longestDetail = 400
 
@@ -29,7 +29,7 @@ struct CompareExclusion {
         command = CompareText.printable("kv backend verify \(arguments)")
     }
 
-    /// The explanation without the command, which is never wrapped.
+    /// The explanation without the command. The command is printed separately, because it must not be wrapped.
     var introduction: String { "\(reason) To test it, run:" }
 
     var text: String { "\(introduction) \(command)" }

@@ -10,7 +10,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
     case afterDeletes = "disk_bytes_after_deletes"
     case memory = "memory_bytes"
     case openTime = "open_ns"
-    /// Reads and writes together, in the plan's proportion. It decides the recommendation.
+    /// The rate of reads and writes together, in the plan's proportion. This metric decides the recommendation.
     case mixed = "mixed_per_second"
 
     /// The columns of the table and the panels of the chart.
@@ -29,7 +29,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
         }
     }
 
-    /// The name in a sentence.
+    /// The metric's name as it is used in a sentence.
     var phrase: String {
         switch self {
         case .reads: "reads"
@@ -44,7 +44,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
         }
     }
 
-    /// The two lines of its column's heading.
+    /// The two lines of the metric's column heading.
     var heading: (top: String, bottom: String) {
         switch self {
         case .reads: ("reads", "per s")

@@ -3,7 +3,7 @@ import KVMeasure
 
 /// The settings of a comparison.
 package struct ComparePlan: Codable, Sendable {
-    /// The share of reads in the mixed workload.
+    /// The percentage of reads in the mixed workload.
     package var readPercent = 90
     package var rounds = 5
     /// How long reads are timed in each round. Writes have a fixed count, so that all stores stay identical.
@@ -25,9 +25,9 @@ package struct ComparePlan: Codable, Sendable {
 struct CompareBatches {
     private let count: Int
     private let bytes: Int
-    /// The overwrites in one batch of a round: 64, or about 1 MiB.
+    /// The number of overwrites in one batch of a round: 64, or fewer to stay within about 1 MiB.
     let size: Int
-    /// The batches in one round: 100, or about 64 MiB, and fewer for a small store.
+    /// The number of batches in one round: 100, or fewer to stay within about 64 MiB, or if the store is small.
     let perRound: Int
 
     init(_ data: CompareData) {
@@ -38,7 +38,8 @@ struct CompareBatches {
         perRound = max(5, min(100, count / size, (64 << 20) / (size * mean)))
     }
 
-    /// Every key once, in random order but sorted within a batch, which is how a node flushes its clients' writes.
+    /// The key indexes of the batches that load the store. Every key appears once, in random order but sorted within a
+    /// batch, which is how a node flushes its clients' writes.
     var load: [[Int]] {
         var batches = [[Int]](repeating: [], count: max(1, min(200, count / 256), bytes / (8 << 20)))
         var random = BenchRandom(seed: 1)
@@ -46,7 +47,7 @@ struct CompareBatches {
         return batches.filter { !$0.isEmpty }
     }
 
-    /// Nine of every ten keys, spread over the whole store.
+    /// The batches that delete nine of every ten keys, spread over the whole store.
     var deletes: [[Int]] { load.map { $0.filter { $0 % 10 != 0 } }.filter { !$0.isEmpty } }
 
     static func deletedKeys(of count: Int) -> Int { count - (count + 9) / 10 }

@@ -6,7 +6,8 @@ package struct CompareRow: Sendable {
     /// One value per round, in order. Disk space has a single value.
     package var samples: [CompareMetric: [Double]] = [:]
     package var durability: CompareDurability
-    /// Why the backend has no samples. Only a backend that is not ranked can fail without ending the comparison.
+    /// The error that left the backend without samples. Only an unranked backend can fail without ending the
+    /// comparison.
     package var failure: String?
 
     package init(_ candidate: CompareCandidate) {
@@ -18,7 +19,7 @@ package struct CompareRow: Sendable {
         for (metric, value) in metrics { samples[metric, default: []].append(value) }
     }
 
-    /// `nil` if the metric could not be measured.
+    /// The median over all rounds; `nil` if the metric could not be measured.
     package func median(_ metric: CompareMetric) -> Double? { samples[metric].map { BenchSpread($0).median } }
 }
 
@@ -27,10 +28,10 @@ package struct CompareRow: Sendable {
 /// A machine's speed drifts, so only values of the same round are compared. One backend beats another if it is ahead
 /// in at least four fifths of the rounds, and by the metric's margin in the median round. Everything else is a tie.
 package enum CompareRanking {
-    /// The rows that compete: those known to be durable.
+    /// The rows that are ranked: those of backends that are known to be durable.
     package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isEstablished) }
 
-    /// The ranked rows that no other ranked row beats, in their original order. More than one is a tie.
+    /// The ranked rows that no other ranked row beats, in their original order. Several rows mean a tie.
     package static func best(at metric: CompareMetric, among all: [CompareRow]) -> [CompareRow] {
         let rows = ranked(all)
         let unbeaten = rows.filter { row in !rows.contains { beats($0, row, at: metric) } }
@@ -38,9 +39,9 @@ package enum CompareRanking {
         return unbeaten.isEmpty ? rows : unbeaten
     }
 
-    /// The best backend in the mixed workload. Ties are broken by its more frequent operation, by disk space and by
-    /// memory, and finally in favour of the default backend.
-    /// - Returns: `nil` without ranked rows. `tieBreak` is the metric that decided a tie, if one did.
+    /// The best backend in the mixed workload. Ties are broken by the workload's more frequent operation, by disk space
+    /// and by memory, and finally in favour of the default backend.
+    /// - Returns: `nil` without ranked rows. `tieBreak` is the metric that decided a tie, if any.
     package static func choice(
         among rows: [CompareRow], readPercent: Int
     ) -> (row: CompareRow, tieBreak: CompareMetric?)? {

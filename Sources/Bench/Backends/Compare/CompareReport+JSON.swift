@@ -67,7 +67,7 @@ private struct Document: Encodable {
     let workload: [String: Int]
     let backends: [Row]
     let best: [String: [String]]
-    /// The inner `nil` is encoded as null, where the outer one would omit the field.
+    /// The recommendation. The inner `nil` is encoded as null, whereas the outer `nil` would omit the field.
     let recommended: Recommendation??
     let warnings: [String]
 }

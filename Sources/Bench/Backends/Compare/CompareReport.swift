@@ -7,7 +7,7 @@ package struct CompareReport: Sendable {
     /// The recommended backend; `nil` if none is known to be durable.
     package let choice: CompareCandidate?
     let machine: [(String, String)]
-    /// The given warnings, followed by those about the results.
+    /// The warnings that were passed to `init`, followed by warnings about the results.
     package let warnings: [String]
     let keys: Int
     let bytes: Int
@@ -15,7 +15,7 @@ package struct CompareReport: Sendable {
     private let dataSummary: String
     private let tieBreak: CompareMetric?
 
-    /// Fails without rows.
+    /// Fails if `rows` is empty.
     package init?(
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
@@ -38,12 +38,12 @@ package struct CompareReport: Sendable {
 
     var exclusions: [CompareExclusion] { rows.compactMap { CompareExclusion($0) } }
 
-    /// For each backend that is not ranked: why, and how to test it.
+    /// One note per unranked backend, which gives the reason and the command that tests the backend.
     package var exclusionNotes: [String] { exclusions.map(\.text) }
 
     private var ranked: [CompareRow] { CompareRanking.ranked(rows) }
 
-    /// The names of the best backends; more than one is a tie.
+    /// The names of the best backends. Several names mean a tie.
     func best(at metric: CompareMetric) -> [String] {
         CompareRanking.best(at: metric, among: rows).map(\.candidate.name)
     }

@@ -1,10 +1,10 @@
 package import KVProtocols
 
-/// Draws a uniform sample from a stream of keys and values, holding at most a quarter more than its limits, plus one
+/// Draws a uniform sample from a stream of keys and values. It holds at most 125% of its key and byte limits, plus one
 /// entry.
 ///
-/// It keeps the keys with the lowest hashes. The sample therefore depends neither on the order of the stream nor on
-/// the sizes of the values, and it is the same in every run.
+/// The sampler keeps the keys with the lowest hashes. The sample therefore depends neither on the order of the stream
+/// nor on the sizes of the values, and is the same in every run.
 package struct CompareSampler {
     private struct Entry {
         let hash: UInt64
@@ -17,7 +17,7 @@ package struct CompareSampler {
     private let maximumKeys: Int
     private let maximumBytes: Int
     private var entries: [Entry] = []
-    /// The lowest hash that was evicted. Admitting a higher one would favour small values.
+    /// The lowest hash that was evicted. Admitting a higher hash would favour small values.
     private var cutoff: UInt64?
     /// The length of the keys and values in memory.
     package private(set) var heldBytes = 0

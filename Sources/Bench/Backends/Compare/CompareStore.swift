@@ -1,13 +1,13 @@
 package import KVProtocols
 import KVMeasure
 
-/// One step of a comparison for one backend. Each runs in a new process, so that no backend inherits another's memory
-/// or background threads. The steps of a store run in the order of the cases.
+/// One step of a comparison for one backend. Each step runs in a new process, so that no backend inherits another's
+/// memory or background threads. The steps of a store run in the order of the cases.
 package enum CompareStep: Codable, Sendable {
     /// Opens an empty store, to find bad options before the work starts.
     case probe
     case load
-    /// Numbered from 0.
+    /// A measurement round, numbered from 0.
     case round(Int)
     case delete
 }
@@ -34,7 +34,7 @@ package struct CompareStore {
         batches = CompareBatches(data)
     }
 
-    /// - Parameter progress: receives the completed share, from 0 to 1, of a load or delete.
+    /// - Parameter progress: receives the completed fraction, from 0 to 1, of a load or delete.
     /// - Throws: the backend's errors; `.damaged` if it returns wrong data; `.unsupported` if it cannot hold the data.
     package func run(_ step: CompareStep, progress: (Double) -> Void = { _ in }) throws(StorageError) -> CompareMetrics
     {
@@ -69,7 +69,7 @@ package struct CompareStore {
         }
     }
 
-    /// The content that the earlier steps left.
+    /// The workload with the content that the earlier steps left in the store.
     private func workload(afterRounds rounds: Int) -> BenchWorkload {
         var workload = BenchWorkload(keys: data.keys, values: data.values)
         workload.assumeStored(batches.load.joined())
@@ -101,7 +101,8 @@ package struct CompareStore {
         let memory = HostInfo.memoryInUse()
         let start = BenchClock.now()
         let store = try BenchStore(contender, at: path, workload: workload)
-        // Otherwise the first write would copy the workload's state, and the copy would count as the backend's memory.
+        // Releases this reference to the workload. Otherwise the first write would copy the workload's state, and the
+        // copy would count as the backend's memory.
         workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
         var metrics = try measure(store, overwrites, round: number, since: start)
         if let memory, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memory)) }

@@ -4,14 +4,14 @@ import KVMeasure
 enum CompareText {
     static let width = 80
 
-    /// At most five characters below a billion: "1.23M", "45.6k", "789".
+    /// Formats a count, in at most five characters if it is below a billion: "1.23M", "45.6k", "789".
     static func count(_ value: Double) -> String {
         // The thresholds are the values that round up to the next unit.
         if value >= 999_500 { return BenchFormat.metric(value / 1e6) + "M" }
         return value >= 999.5 ? BenchFormat.metric(value / 1e3) + "k" : BenchFormat.metric(value)
     }
 
-    /// Exact if the size is a whole number of its unit.
+    /// Formats a size. The result is exact if the size is a whole number of B, KiB or MiB.
     static func size(_ bytes: Int) -> String {
         for (unit, shift) in [("MiB", 20), ("KiB", 10)] where bytes >= 1 << shift {
             return bytes.isMultiple(of: 1 << shift) ? "\(bytes >> shift) \(unit)" : BenchFormat.bytes(Double(bytes))
@@ -19,7 +19,7 @@ enum CompareText {
         return "\(bytes) B"
     }
 
-    /// "a, b and c"
+    /// Joins the items as "a, b and c".
     static func list(_ items: [String]) -> String {
         guard let last = items.last, items.count > 1 else { return items.joined() }
         return items.dropLast().joined(separator: ", ") + " and " + last
@@ -33,7 +33,7 @@ enum CompareText {
         }.joined()
     }
 
-    /// Breaks at spaces. A word that is longer than a line stays whole.
+    /// Wraps the text at spaces. A word that is longer than a line stays whole.
     static func wrapped(_ text: String) -> [String] {
         var lines: [String] = []
         for word in text.split(separator: " ") {
