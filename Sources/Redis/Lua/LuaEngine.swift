@@ -6,13 +6,13 @@ package import KVRedisCommands
 /// Runs scripts in a sandboxed Lua 5.1 interpreter. Use it from one thread at a time, with a stack of 8 MiB.
 package final class LuaEngine: ScriptEngine {
     package struct Limits: Sendable {
-        /// Wall-clock time, shared by the scripts of one transaction.
+        /// The limit on elapsed time, which the scripts of one transaction share.
         package var milliseconds: UInt64 = 5_000
         /// A lower limit for read-only tokens, because their scripts delay the database's writes.
         package var readOnlyMilliseconds: UInt64 = 1_000
-        /// The memory of one script, including its arguments and its reply.
+        /// The memory limit of one script, including its arguments and its reply.
         package var memoryBytes = 64 << 20
-        /// Above this size, the interpreter is replaced, and scripts are compiled again when they are next used.
+        /// The size above which the interpreter is replaced. Scripts are then compiled again when they are next used.
         package var cacheBytes = 8 << 20
 
         package init() {}
@@ -44,7 +44,7 @@ package final class LuaEngine: ScriptEngine {
         host.begin(run)
         let outcome = kv_lua_run(sandbox, budget(for: run.context), function, run.context.keyspace.random.next())
         let values = try finish(outcome)
-        // A collection does not release everything, for example a stack that has grown.
+        // Garbage collection does not release everything, for example a stack that has grown.
         if kv_lua_memory(sandbox) > limits.cacheBytes + limits.memoryBytes / 4 { close() }
         guard outcome == .failed else { return values.first ?? .null }
         guard values.count == 3, case .integer(let line) = values[2] else {

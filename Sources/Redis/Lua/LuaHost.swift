@@ -11,7 +11,7 @@ final class LuaHost {
     private var failure: (any Error)?
     /// Values from the script.
     private var received: [Reply] = []
-    /// Values for the script, the next one last.
+    /// Values for the script, as a stack: the last element is passed next.
     private var pending: [Reply] = []
     private var version = ProtocolVersion.resp2
     /// Holds the string that the sandbox is reading, because an array has no stable address.
@@ -19,7 +19,7 @@ final class LuaHost {
 
     deinit { buffer.deallocate() }
 
-    /// Valid as long as this object lives.
+    /// The callbacks for the sandbox. They are valid as long as this object lives.
     var callbacks: KVLuaHost {
         KVLuaHost(
             context: Unmanaged.passUnretained(self).toOpaque(),

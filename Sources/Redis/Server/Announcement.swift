@@ -1,11 +1,11 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// The report of one (P)SUBSCRIBE or (P)UNSUBSCRIBE to the executor. The confirmations wait for it, so that a later
-/// PUBLISH at any node sees the change.
+/// The report of one (P)SUBSCRIBE or (P)UNSUBSCRIBE to the executor. The client's confirmations wait for the report, so
+/// that a later PUBLISH at any node sees the change.
 final class Announcement {
     enum Kind {
-        /// - Parameter precedesWrites: whether the listener's later writes wait for it too.
+        /// - Parameter precedesWrites: whether the listener's later writes wait for the report too.
         case addition(precedesWrites: Bool)
         case removal
     }
@@ -16,7 +16,7 @@ final class Announcement {
     private let kind: Kind
     private let topics: [Topic]
     private let quota: SubscriptionQuota
-    /// Its part of the quota's total.
+    /// The bytes that this announcement has added to the quota's `abandonedBytes`.
     private var abandonedBytes: Int = 0
 
     init(_ kind: Kind, of topics: [Topic], quota: SubscriptionQuota, confirmations: Bytes) {
@@ -26,7 +26,7 @@ final class Announcement {
         self.confirmations = confirmations
     }
 
-    /// - Parameter onDone: not called if the announcement is already done when this returns.
+    /// - Parameter onDone: not called if the announcement is already done when this method returns.
     func start(with client: DatabaseClient, onDone: @escaping () -> Void) {
         let precedesWrites: Bool = if case .addition(let precedesWrites) = kind { precedesWrites } else { false }
         client.announce(topics, precedesWrites: precedesWrites) { [self] in
@@ -37,8 +37,8 @@ final class Announcement {
         isStarted = true
     }
 
-    /// Continues with no client waiting, charged to the quota. A removal starts now, or the executor would keep
-    /// counting the subscriber.
+    /// Lets the announcement continue with no client waiting, and charges it to the quota. A removal starts now,
+    /// because the executor would otherwise keep counting the subscriber.
     func detach(with client: DatabaseClient) {
         if case .removal = kind, !isStarted { start(with: client) {} }
         guard isStarted, !isDone else { return }

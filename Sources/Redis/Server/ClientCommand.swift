@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// The names that a client gives itself.
+/// The names that a client sets for itself and its library.
 struct ClientLabels {
     private static let maximumLength = 1_024
 
@@ -8,7 +8,8 @@ struct ClientLabels {
     var library: Bytes?
     var libraryVersion: Bytes?
 
-    /// CLIENT LIST separates fields by spaces and clients by lines. An empty label removes the previous one.
+    /// Validates a label, because CLIENT LIST separates fields by spaces and clients by lines. An empty label returns
+    /// `nil`, which removes the previous label.
     static func checked(_ label: Bytes, _ subject: String) throws -> Bytes? {
         guard label.allSatisfy({ (0x21...0x7E).contains($0) }) else {
             throw CommandError("\(subject) cannot contain spaces, newlines or special characters.")
@@ -40,7 +41,7 @@ enum ClientCommand {
             guard let mode = Session.ReplyMode(rawValue: arguments[2].keyword) else { throw CommandError.syntax }
             if mode != .skip || session.replyMode != .off { session.replyMode = mode }
         case ("unblock", 3...4): return try unblock(arguments, session, listener)
-        // Nothing is evicted, so both settings hold.
+        // Nothing is ever evicted, so both settings can be accepted and ignored.
         case ("no-evict", 3), ("no-touch", 3):
             guard ["on", "off"].contains(arguments[2].keyword) else { throw CommandError.syntax }
         default: throw CommandError.unknownSubcommand(arguments)
@@ -89,8 +90,9 @@ enum ClientCommand {
         return list(filter.select(ids: ids, at: listener, for: session), listener)
     }
 
-    /// Clients parse all of Redis 7.0's fields. There is no fixed reply buffer (`rbs`, `rbp`, `obl`), and SwiftNIO does
-    /// not reveal the descriptor, for which Redis has -1.
+    /// Formats the lines of CLIENT LIST. They have all of Redis 7.0's fields, because clients parse them all. The
+    /// fields of the fixed reply buffer (`rbs`, `rbp`, `obl`) are 0, because there is none. SwiftNIO does not expose
+    /// the file descriptor, so `fd` is -1, which is Redis's value for none.
     private static func list(_ clients: [ClientFilter.Client], _ listener: Listener) -> Reply {
         let now: UInt64 = listener.now
         let lines = clients.map { connection, session -> String in

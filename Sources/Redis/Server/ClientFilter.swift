@@ -1,6 +1,7 @@
 import KVRedisCommands
 
-/// Selects the connections that CLIENT LIST shows and CLIENT KILL closes. A read-only token gets only its own.
+/// Selects the connections that CLIENT LIST shows and CLIENT KILL closes. A read-only token gets only its own
+/// connections.
 struct ClientFilter {
     typealias Client = (connection: Connection, session: Session)
 
@@ -40,7 +41,7 @@ struct ClientFilter {
         type = name.keyword
     }
 
-    /// In the order of their IDs.
+    /// The matching clients, sorted by ID.
     func select(ids: Set<Int>? = nil, at listener: Listener, for caller: Session) -> [Client] {
         (ids?.sorted() ?? listener.connections.keys.sorted()).compactMap { id in
             guard let connection = listener.connections[id], let session = connection.session else { return nil }

@@ -6,7 +6,7 @@ import KVRedisExecutor
 /// to the leader.
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
-        // Older leaders do not know the setting, which is then always empty.
+        // Older leaders do not support `notify-keyspace-events`, which is then always empty.
         let asksLeader: Bool = listener.level >= ClusterLevel.keyspaceNotifications
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):
@@ -43,7 +43,7 @@ enum ConfigCommand {
         ]
     }
 
-    /// Applies the listener's settings if all values are valid. They last until the node restarts.
+    /// Applies the listener's settings if all values are valid. The settings last until the node restarts.
     /// - Returns: the new value of the database's setting, if there is one.
     private static func set(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws -> Bytes? {
         var (rest, threshold, length) = (settings, listener.slowLog.threshold, listener.slowLog.maximumLength)

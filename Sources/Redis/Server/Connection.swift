@@ -8,14 +8,14 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// A client that only closes its sending side does so right after its commands. One that does so this many
-    /// milliseconds later has stopped waiting.
+    /// How many milliseconds after its last input a half-close means that the client has stopped waiting. A client that
+    /// closes only its sending side does so right after its commands.
     private static let departureDelay: UInt64 = 500
 
     private(set) var address = ""
     private(set) var localAddress: String = ""
     private(set) var session: Session?
-    /// As last reported to the listener.
+    /// The size of the connection's buffers, as last reported to the listener.
     private(set) var bufferBytes = 0
     private let listener: Listener
     private var pipeline: Pipeline?
@@ -32,7 +32,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var hasInputEnded = false
     private var isEnding = false
     private(set) var inputAt: UInt64 = 0
-    /// Set after a failure and during a shutdown, which must both apply to whole pipelines.
+    /// Detects the end of the client's current pipeline. Set after a failure and during a shutdown, which must both
+    /// apply to whole pipelines.
     private var pipelineEnd: PipelineEnd?
     /// A (P)SUBSCRIBE that waits for the subscription backlog to shrink. Parsing pauses behind it.
     private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
@@ -41,7 +42,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     var isBlocked: Bool { pipeline?.isBlocked == true }
 
-    /// For CLIENT LIST. All but `outputPieces` are bytes.
+    /// The buffer sizes for CLIENT LIST. All but `outputPieces` are in bytes.
     var buffers: (input: Int, spareInput: Int, commands: Int, output: Int, outputPieces: Int) {
         let (held, replies): (Int, Int) = (pipeline?.bufferBytes ?? 0, pipeline?.outputBytes ?? 0)
         let pieces: Int = (unsentBytes + replies + OutputQueue.pieceBytes - 1) / OutputQueue.pieceBytes
@@ -110,7 +111,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     func disconnectAfterLostEvents() { listener.drop(self, "the subscriber may have missed keyspace events") }
 
-    /// Called periodically.
+    /// Enforces the timeouts and token revocation, and resumes a held command. Called periodically.
     func check(now: UInt64) {
         guard let session else { return }
         if unsentBytes > 0, now >= progressAt + ListenerLimits.stalledOutput {
@@ -150,7 +151,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     /// Parses, runs and replies to as many commands as the limits allow.
     func advance() {
         guard let pipeline, let session else { return }
-        // No client would receive the element.
+        // The client has closed its side, so it would not receive a popped element.
         if hasInputEnded, pipeline.isBlocked { return close() }
         if pipeline.takeNewRejection() { awaitPipelineEnd() }
         var hadOutputSpace: Bool
@@ -236,7 +237,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         unsentBytes += output.count
         listener.statistics.outputBytes += output.count
         backlog.append(output)
-        // The channel gets the next piece when the socket has taken the last one.
+        // Pass the next piece to the channel only when the socket has taken the previous piece.
         while let context, unsentBytes == backlog.count, let piece = backlog.takePiece() {
             var isFlushing = true
             let buffer = piece.withUnsafeBytes { ByteBuffer(bytes: $0) }

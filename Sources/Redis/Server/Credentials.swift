@@ -8,7 +8,8 @@ struct Credentials {
     private let prefix: Bytes
     private let readers: ConnectionLimit
     private var authorization: String?
-    /// Set if the last token was read-only. The connection counts towards that token's limit even after RESET.
+    /// The connection's share of its token's connection limit, if the last token was read-only. The connection counts
+    /// towards that limit even after RESET.
     private var place: ConnectionLimit.Place?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
@@ -28,7 +29,8 @@ struct Credentials {
         return !access.isStillValid(authorization: authorization, grant)
     }
 
-    /// - Parameter arguments: the token, optionally after a user name, which is ignored: a token contains its name.
+    /// - Parameter arguments: the token, optionally after a user name. The user name is ignored, because a token
+    ///   contains its own name.
     mutating func authenticate(_ arguments: ArraySlice<Bytes>) throws {
         guard arguments.count <= 2, let token = arguments.last else { throw CommandError.syntax }
         guard let access else {

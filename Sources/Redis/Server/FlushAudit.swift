@@ -19,8 +19,8 @@ struct FlushAudit {
         }
     }
 
-    /// Records the flushes that took effect, or may have. Those of a script are known only from its response.
-    /// - Returns: whether there were any.
+    /// Records the flushes that took effect, or may have. A script's flushes are known only from its response.
+    /// - Returns: whether there were any flushes.
     func record(_ requests: [Request], _ completion: Completion, token: String?, client: String) -> Bool {
         let flushed: [Int?] =
             switch completion {
@@ -44,7 +44,7 @@ struct FlushAudit {
         return isApplied(response) ? flushes(of: request) : []
     }
 
-    /// The number of each database that the request names in a flush, or `nil` for FLUSHALL.
+    /// The number of each database that the request flushes, or `nil` for FLUSHALL.
     private static func flushes(of request: Request) -> [Int?] {
         var (number, flushed): (Int, [Int?]) = (request.database, [])
         for call in calls(of: request) {
@@ -66,7 +66,8 @@ struct FlushAudit {
         }
     }
 
-    /// Checks the syntax too, because the reply to a transaction is not parsed.
+    /// Whether the call is a valid FLUSHALL or FLUSHDB. It checks the syntax, because the reply to a transaction is not
+    /// parsed.
     private static func isFlush(_ call: Request.Call) -> Bool {
         guard call.command.keys == .none, call.command.name == "flushall" || call.command.name == "flushdb" else {
             return false
@@ -75,7 +76,7 @@ struct FlushAudit {
             || call.arguments.count == 2 && ["async", "sync"].contains(call.arguments[1].keyword)
     }
 
-    /// `+OK`, or the array of a transaction that ran.
+    /// Whether the response is `+OK`, or the array of a transaction that ran.
     private static func isApplied(_ response: Response) -> Bool {
         switch response {
         case .reply(let reply), .selected(let reply, _):

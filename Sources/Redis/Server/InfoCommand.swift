@@ -29,7 +29,8 @@ struct InfoCommand {
         isSentinel = session.activity.isSentinelClient
     }
 
-    /// Health checks use INFO too, so it does not wait for key counts while there is no leader.
+    /// The action that replies to INFO. Health checks use INFO too, so it does not wait for key counts while there is
+    /// no leader.
     func action(version: ProtocolVersion) -> Action {
         guard sections.contains(.keyspace) else { return .reply(reply().encoded(as: version)) }
         return .deferred { finish in
@@ -38,7 +39,7 @@ struct InfoCommand {
         }
     }
 
-    /// With the key counts that are known.
+    /// The reply with the key counts that are already known, without waiting for a new count.
     func replyNow() -> Reply {
         if sections.contains(.keyspace), !listener.isCutOff { listener.client.census.refresh() }
         return reply()
@@ -97,7 +98,7 @@ struct InfoCommand {
         ]
     }
 
-    /// The node's whole process.
+    /// The memory fields, which describe the node's whole process.
     private var memory: Fields {
         let used: (resident: Int, anonymous: Int)? = ProcessUsage().memory
         let sizes: [(String, Int?)] = [
@@ -122,7 +123,7 @@ struct InfoCommand {
         ]
     }
 
-    /// Writes a number with its last `places` digits after the point.
+    /// Formats a number with its last `places` digits after the decimal point.
     private static func decimal(_ number: Int, places: Int) -> String {
         let digits: String = String(repeating: "0", count: max(places + 1 - String(number).count, 0)) + String(number)
         return "\(digits.dropLast(places)).\(digits.suffix(places))"

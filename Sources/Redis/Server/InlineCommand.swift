@@ -2,7 +2,7 @@ import KVRedisCommands
 
 /// A command typed on one line, with words separated by spaces.
 enum InlineCommand {
-    /// `nil` if a quote is not closed, or is not followed by a space.
+    /// Splits a line into arguments. Returns `nil` if a quote is not closed, or is not followed by a space.
     static func split(_ line: ArraySlice<UInt8>) -> [Bytes]? {
         var (rest, words) = (line.drop(while: isSpace), [Bytes]())
         while !rest.isEmpty {
@@ -23,7 +23,7 @@ enum InlineCommand {
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
 
-    /// Between single quotes only the quote can be escaped.
+    /// Consumes and unescapes a quoted string. Between single quotes, only the quote can be escaped.
     private static func unquote(_ rest: inout ArraySlice<UInt8>, until quote: UInt8) -> Bytes? {
         var text = Bytes()
         while let byte = rest.popFirst() {

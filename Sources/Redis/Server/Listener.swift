@@ -14,7 +14,7 @@ final class Listener: ClientHost {
     private static let sweepMilliseconds: Int64 = 500
     /// How many milliseconds a shutdown waits for the pipelines in progress.
     private static let stopMilliseconds: UInt64 = 5_000
-    /// How long a new connection may take to authenticate before it can lose its slot to another.
+    /// How long a new connection may take to authenticate before it can lose its slot to another connection.
     private static let handshakeMilliseconds: UInt64 = 1_000
 
     var flushes: FlushAudit?
@@ -38,11 +38,11 @@ final class Listener: ClientHost {
     private let node: any ApplicationGateway
     private let loop: any EventLoop
     private let logger: Logger
-    /// Monotonic nanoseconds.
+    /// Returns the monotonic time in nanoseconds.
     private let clock: () -> UInt64
     private var isCheckingLinks = false
     private var lastID = 0
-    /// The connections up to this ID have authenticated or closed.
+    /// The ID up to which all connections have authenticated or closed.
     private var checkedID = 0
     private var bufferBytes = 0
     private var isAdvanceQueued = false
@@ -103,7 +103,7 @@ final class Listener: ClientHost {
 
     // MARK: Connections
 
-    /// Returns the connection's ID, or `nil` at the limit.
+    /// Registers a connection, and returns its ID. Returns `nil` at the connection limit.
     func admit(_ connection: Connection) -> Int? {
         if isAtConnectionLimit {
             metrics.dropped.count()
@@ -123,7 +123,8 @@ final class Listener: ClientHost {
         metrics.connections.load(ordering: .relaxed) >= settings.maximumConnections
     }
 
-    /// Connections that never authenticate must not lock out those that would. Returns whether there was one.
+    /// Closes the oldest connection that has not authenticated in time, so that such connections cannot lock out
+    /// legitimate clients. Returns whether it closed one.
     private func closeOldestUnauthenticated() -> Bool {
         let time = now
         while access != nil, checkedID < lastID {
@@ -197,7 +198,7 @@ final class Listener: ClientHost {
         guard !hasStopped else { return }
         let time = now
         for connection in connections.values { connection.check(now: time) }
-        // The limit is shared with the node's other listeners, which cannot close the connections of this one.
+        // The limit is shared with the node's other listeners, which cannot close this listener's connections.
         if isAtConnectionLimit { while closeOldestUnauthenticated() { metrics.dropped.count() } }
         checkLinks()
         statistics.sample(now: time)
@@ -210,7 +211,8 @@ final class Listener: ClientHost {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepMilliseconds)) { [self] in sweep() }
     }
 
-    /// Failed polls alone prove nothing: they also occur in an election, and behind a large message on a slow link.
+    /// Updates `isCutOff` from the node's links. Failed polls alone prove nothing: they also occur in an election, and
+    /// behind a large message on a slow link.
     private func checkLinks() {
         guard client.listeners.isEmpty else { return note(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }
@@ -238,7 +240,7 @@ final class Listener: ClientHost {
         }
     }
 
-    /// The number of followers that have a write when it is acknowledged.
+    /// Reports the number of followers that have a write when it is acknowledged.
     func acknowledgingFollowers(_ completion: @escaping (Int) -> Void) {
         loop.makeFutureWithTask { [node, root = layout.root] in await node.replication(at: root)?.writeQuorum }
             .assumeIsolated().whenSuccess { completion(($0 ?? 1) - 1) }
@@ -252,7 +254,7 @@ final class Listener: ClientHost {
     var wall: UInt64 { Clocks.wallMilliseconds() }
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
-        // The client does not keep its host alive.
+        // Retain `self`, because `DatabaseClient` does not keep its host alive.
         let bound = NIOLoopBound((self, completion), eventLoop: loop)
         node.call(at: layout.root, message, timeoutMilliseconds: timeout) { [loop] in
             loop.execute { bound.value.0.client.noteLostLeader() }

@@ -16,17 +16,17 @@ package enum ListenerLimits {
     package static let watchedKeys = 10_000
     package static let watchedBytes = 4 << 20
 
-    /// Beyond this much unread output, a connection's commands wait. A subscriber is disconnected instead.
+    /// The amount of unread output above which a connection's commands wait. A subscriber is disconnected instead.
     package static let outputBytes = 32 << 20
-    /// A connection that reads none of its output for this long is closed.
+    /// How long a connection may read none of its output before it is closed.
     package static let stalledOutput: UInt64 = 60_000
     package static let authenticationTimeout: UInt64 = 30_000
 
     /// The limit on the work that closed connections may leave behind for the leader. It applies to a listener's
-    /// writes, which are discarded beyond it, and to a quota's subscription changes, beyond which new subscriptions
-    /// wait.
+    /// writes, where any excess is discarded, and to each quota's subscription changes, where an excess makes new
+    /// subscriptions wait.
     static let abandonedBytes: Int = 32 << 20
-    /// How many milliseconds such a subscription waits before it is rejected.
+    /// How many milliseconds a subscription waits because of `abandonedBytes` before it is rejected.
     static let subscriptionWait: UInt64 = 30_000
 
     /// How far a connection reads and parses ahead of the commands that are running.
@@ -38,16 +38,17 @@ package enum ListenerLimits {
 package struct ListenerSettings: Sendable {
     package let host: String
     package let port: Int
-    /// The `host:port` that Sentinel replies name.
+    /// The `host:port` that Sentinel replies advertise.
     package let address: String
     package let database: String
     package let timeoutMilliseconds: UInt64
-    /// The longest value, which can rise with the cluster level.
+    /// The maximum value length, which can rise with the cluster level.
     package var valueBytes: Int { valueLimit() }
     private let valueLimit: @Sendable () -> Int
-    /// For all listeners that share their metrics.
+    /// The limit on the total connections of all listeners that share a `ListenerMetrics`.
     package let maximumConnections: Int
-    /// When the buffers of this listener's connections exceed this, the connection with the largest is closed.
+    /// The limit on the total buffers of this listener's connections. Above it, the connection with the largest buffers
+    /// is closed.
     package let bufferBytes: Int
 
     package init(

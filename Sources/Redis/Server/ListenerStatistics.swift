@@ -18,7 +18,7 @@ struct ListenerStatistics {
     private(set) var calls: [String: Calls] = [:]
     private var lastSample: (commands: Int, at: UInt64)?
 
-    /// Updates the rate. `now` is in milliseconds.
+    /// Updates `commandsPerSecond`. `now` is in milliseconds.
     mutating func sample(now: UInt64) {
         if let last = lastSample, now > last.at {
             commandsPerSecond = (commands - last.commands) * 1_000 / Int(now - last.at)
@@ -26,7 +26,7 @@ struct ListenerStatistics {
         lastSample = (commands, now)
     }
 
-    /// Requests that ran together share their time equally.
+    /// Counts the requests in `calls`. Requests that ran together share their time equally.
     mutating func note(_ requests: ArraySlice<Request>, microseconds: UInt64) {
         let share: UInt64 = microseconds / UInt64(max(requests.count, 1))
         for request in requests {

@@ -1,10 +1,11 @@
 import KVRedisExecutor
 
-/// The listener that Sentinel replies name as the master, and the changes that subscribers must be notified of.
+/// Tracks which listener Sentinel replies advertise as the master, and the changes that subscribers must be notified
+/// of.
 ///
-/// Some clients query only once and then rely on `+switch-master`. So all listeners have to agree on the master, or
-/// none of the other listeners would see its failure as a change. But clients drop their connections on each
-/// announcement, so a failed poll alone causes none.
+/// Some clients query only once and then rely on `+switch-master`. All listeners must therefore agree on the master, or
+/// no other listener would see the master's failure as a change. Clients drop their connections on each announcement,
+/// so a failed poll alone does not cause an announcement.
 struct NamedMaster {
     struct Switch: Equatable {
         let old: String
@@ -18,21 +19,23 @@ struct NamedMaster {
     private var agreed: String?
     /// Whether the last poll has confirmed `agreed`.
     private var isConfirmed: Bool = false
-    /// Whether a client was sent here while the master was unknown.
+    /// Whether this listener advertised its own address while the master was unknown.
     private var hasNamedItself: Bool = false
-    /// Since when the leader has reported no listener on its own node.
+    /// The time since which the leader has reported no listener on its own node.
     private var leaderlessSince: UInt64?
 
     init(own: String) { self.own = own }
 
-    /// The address for a client. Any listener can serve, so during an election this one is better than a dead one.
+    /// The master's address for a client. Any listener can serve, so during an election this listener returns its own
+    /// address rather than a possibly dead one.
     mutating func name() -> String {
         if isConfirmed, let agreed { return agreed }
         hasNamedItself = true
         return own
     }
 
-    /// - Parameter listeners: the result of a poll; empty if it failed.
+    /// Updates the master from a poll, and returns the switch to announce, if any.
+    /// - Parameter listeners: the result of the poll; empty if it failed.
     mutating func update(_ listeners: [ListenerAddress], now: UInt64) -> Switch? {
         guard let new = choose(from: listeners, now: now) else {
             isConfirmed = listeners.contains { $0.address == agreed }
@@ -43,7 +46,8 @@ struct NamedMaster {
         return named.compactMap { $0 }.first { $0 != new }.map { Switch(old: $0, new: new) }
     }
 
-    /// The leader's listener saves a round trip. If there is none, the lowest address is the same choice everywhere.
+    /// Chooses the master. The listener at the leader is preferred, because it saves a round trip. If there is none,
+    /// all listeners choose the lowest address.
     private mutating func choose(from listeners: [ListenerAddress], now: UInt64) -> String? {
         let atLeader: String? = listeners.filter(\.isAtLeader).map(\.address).min()
         leaderlessSince = listeners.isEmpty || atLeader != nil ? nil : leaderlessSince ?? now

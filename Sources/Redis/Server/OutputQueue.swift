@@ -1,14 +1,14 @@
 package import KVRedisCommands
 
-/// Replies in the order in which they are sent. Small ones are joined, but a large one is never copied as a whole.
+/// Replies in the order in which they are sent. Small replies are joined, but a large reply is never copied as a whole.
 package struct OutputQueue {
-    /// The most bytes that one write to the socket takes, so that a slow reader's progress is visible.
+    /// The maximum size of one write to the socket, so that a slow reader's progress is visible.
     package static let pieceBytes: Int = 256 << 10
 
     private var chunks: ArraySlice<Bytes> = []
-    /// The bytes of the first chunk that have been taken.
+    /// The number of bytes already taken from the first chunk.
     private var offset: Int = 0
-    /// Follows the chunks. Most connections never need more than this.
+    /// The output after the chunks. Most connections never need more than this buffer.
     private var tail: Bytes = []
     package private(set) var count: Int = 0
 
@@ -25,7 +25,7 @@ package struct OutputQueue {
         }
     }
 
-    /// - Parameter other: nothing may have been taken from it.
+    /// - Parameter other: a queue on which `takePiece` has not been called.
     package mutating func append(_ other: OutputQueue) {
         for chunk in other.chunks { append(chunk) }
         append(other.tail)

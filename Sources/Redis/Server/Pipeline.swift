@@ -7,15 +7,16 @@ enum Action {
     /// An encoded reply.
     case reply(Bytes)
     case request(Request)
-    /// Starts when the earlier commands have their replies, and reports an encoded reply.
+    /// Work that starts when the earlier commands have their replies, and reports an encoded reply.
     case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
-    /// Starts when the earlier requests have their replies, without waiting for earlier announcements.
+    /// A subscription change. It starts when the earlier requests have their replies, without waiting for earlier
+    /// announcements.
     case announcement(Announcement)
 }
 
 /// Runs a connection's commands in program order, and keeps their replies in that order.
 final class Pipeline {
-    /// About the memory of a closed connection's session, in bytes.
+    /// The approximate memory of a closed connection's session, in bytes.
     private static let sessionBytes: Int = 4 << 10
 
     private let listener: Listener
@@ -25,7 +26,7 @@ final class Pipeline {
     private var actionBytes = 0
     private var output = OutputQueue()
     private var handle: DatabaseClient.Handle?
-    /// Replaces the null reply of a command that CLIENT UNBLOCK has interrupted.
+    /// The error that replaces the null reply of a command that CLIENT UNBLOCK has interrupted.
     private var interruption: CommandError?
     private(set) var isWaiting = false
     private(set) var isBlocked = false
@@ -34,11 +35,12 @@ final class Pipeline {
     private var announcementCount = 0
     /// Whether a request may have taken effect since the connection was last idle.
     private var hasApplied = false
-    /// After a failure, the requests that the client sent without waiting for it fail too.
+    /// The encoded error for the rest of a failed pipeline. After a failure, the requests that the client sent without
+    /// waiting for that reply fail too.
     private var rejection: Bytes?
     private var hasNewRejection = false
     private var isSubmissionRead = false
-    /// Its part of the listener's total.
+    /// The bytes that this pipeline has added to the listener's `abandonedBytes`.
     private var abandonedBytes: Int = 0
 
     /// - Parameter onProgress: called when a result has arrived.
@@ -70,7 +72,7 @@ final class Pipeline {
         actions.append(action)
     }
 
-    /// Adds a published message. It must not overtake the confirmation of its subscription.
+    /// Adds a published message. The message must not overtake the confirmation of its subscription.
     func push(_ message: Bytes) {
         if announcementCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
@@ -80,9 +82,9 @@ final class Pipeline {
     /// Whether a request has failed since the last call.
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
 
-    /// Writes that were submitted still run, as they do when a Redis client disconnects without reading. They are
-    /// outside the connections' buffers, so they have their own limit: clients could otherwise reconnect and queue
-    /// more.
+    /// Detaches the pipeline from its closed connection. Submitted writes still run, as they do when a Redis client
+    /// disconnects without reading. They no longer count towards the connections' buffers, so they have their own
+    /// limit: clients could otherwise reconnect and queue more.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
         for case .announcement(let announcement) in actions { announcement.detach(with: listener.client) }
@@ -99,7 +101,7 @@ final class Pipeline {
         listener.abandonedBytes += size
     }
 
-    /// Ends a blocking command as its timeout would. Returns whether there is one.
+    /// Ends a blocking command as its timeout would. Returns whether a command was blocked.
     func unblock(with error: CommandError?) -> Bool {
         guard isBlocked else { return false }
         interruption = error
@@ -141,7 +143,8 @@ final class Pipeline {
         if actions.isEmpty, isInputDrained { (hasApplied, rejection) = (false, nil) }
     }
 
-    /// Stops at the next request, because a PUBLISH of this connection must not see a subscription that follows it.
+    /// Starts the announcements that precede the next request. Later announcements must wait, because a PUBLISH of this
+    /// connection must not see a subscription that follows it.
     private func startAnnouncements() {
         for action in actions {
             if case .request = action { return }
@@ -165,7 +168,7 @@ final class Pipeline {
         (isWaiting, isBlocked) = (true, requests[0].isBlocking)
         isSubmissionRead = !requests.contains(where: \.mayWrite)
         let startedAt = listener.microseconds
-        // The connection may have closed by the time of the result.
+        // Capture these now, because the connection may have closed when the result arrives.
         let flusher: (token: String?, address: String)? =
             !isSubmissionRead && requests.contains(where: FlushAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
@@ -242,7 +245,8 @@ final class Pipeline {
     private static let aborted = CommandError(
         code: "ABORTED", "the command was not applied, but earlier commands of its pipeline may have been")
 
-    /// Clients repeat a whole pipeline after LOADING, so it is sent only if none of it took effect.
+    /// The error reply for a failure. Clients repeat a whole pipeline after LOADING, so LOADING is sent only if no
+    /// command of the pipeline took effect.
     private static func error(for failure: Failure, hasApplied: Bool) -> CommandError {
         switch failure {
         case .uncertain: CommandError(code: "UNCERTAIN", "the write may take effect now, later or never")
@@ -267,7 +271,7 @@ final class Pipeline {
 }
 
 extension Request {
-    /// Whether later commands depend on its result.
+    /// Whether later commands depend on the request's result.
     fileprivate var changesSession: Bool {
         switch body {
         case .watch: true

@@ -1,6 +1,6 @@
-/// Finds the end of the pipeline that a client is sending. The protocol does not mark it, and an empty socket may only
-/// mean that the rest is still in flight. So the connection holds back its replies and waits for silence: any input
-/// that arrives until then was sent without knowledge of those replies.
+/// Finds the end of the pipeline that a client is sending. The protocol does not mark the end, and an empty socket may
+/// only mean that the rest is still in flight. So the connection holds back its replies and waits for silence: any
+/// input that arrives until then was sent without knowledge of those replies.
 ///
 /// It counts ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent client.
 struct PipelineEnd {
@@ -13,10 +13,11 @@ struct PipelineEnd {
 
     static let tickMilliseconds: Int64 = 10
     private static let silentTicks = 5
-    /// A client that multiplexes may never be silent. Unlike a long pipeline, it sends a few whole commands at a time.
+    /// The number of consecutive ticks with little input that also ends a pipeline. A client that multiplexes may never
+    /// be silent, but unlike a long pipeline, it sends only a few whole commands at a time.
     private static let sparseTicks = 25
     private static let sparseBytes = 4 << 10
-    /// A client may need replies before it can send the rest.
+    /// The limits on holding back replies, because a client may need replies before it can send the rest.
     private static let holdingTicks = 50
     private static let holdingBytes = 4 << 20
     private static let maximumTicks = 300

@@ -18,7 +18,7 @@ package struct RedisServer: Service {
     private let logger: Logger
     private let bindError: @Sendable (Int32) -> any Error
 
-    /// - Parameter bindError: describes the error number of a failure to listen.
+    /// - Parameter bindError: converts the `errno` of a failed bind into the error to throw.
     package init(
         _ settings: ListenerSettings, node: any ApplicationGateway, certificates: ClusterCertificates?,
         access: AccessControl?, metrics: ListenerMetrics, audit: AuditTrail, loop: any EventLoop, logger: Logger,
@@ -53,7 +53,7 @@ package struct RedisServer: Service {
         logger.notice(
             "Redis listener started",
             metadata: ["address": "\(settings.host):\(settings.port)", "database": "\(settings.database)"])
-        // Cancellation is the other way to stop.
+        // Ignore the error, because cancellation also stops the server.
         try? await gracefulShutdown()
         try await channel.close()
         try await loop.flatSubmit { listener.value.stop() }.get()

@@ -1,9 +1,9 @@
 package import KVRedisCommands
 
 /// Splits a byte stream into commands: arrays of bulk strings, or inline commands. Time and memory are linear in the
-/// bytes received, whatever lengths they announce.
+/// bytes received, whatever lengths the headers declare.
 package struct RequestParser {
-    /// The stream cannot be resynchronized, so the connection closes after this error.
+    /// A protocol error. The stream cannot be resynchronized, so the connection closes after this error.
     package struct Violation: Error, Hashable {
         package let reason: String
     }
@@ -11,7 +11,7 @@ package struct RequestParser {
     package var isAuthenticated = true
     private var buffer = Bytes()
     private var offset = 0
-    /// The bytes after `offset` that are known not to end a line.
+    /// The number of bytes after `offset` that are known to contain no line break.
     private var searched = 0
     private var arguments: [Bytes] = []
     private var missingArguments = 0

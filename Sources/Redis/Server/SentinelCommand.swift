@@ -1,7 +1,7 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// The Sentinel queries by which clients find a live listener. The master's name is the database's.
+/// The Sentinel queries by which clients find a live listener. The master's name is the database name.
 enum SentinelCommand {
     static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
         let (own, name) = (listener.settings.address, listener.settings.database)
@@ -29,7 +29,7 @@ enum SentinelCommand {
         }
     }
 
-    /// Each listener notifies its own subscribers, as each Sentinel does.
+    /// Publishes `+switch-master`. Each listener notifies its own subscribers, as each Sentinel does.
     static func announce(_ change: NamedMaster.Switch, _ listener: Listener) {
         let (old, new) = (split(change.old), split(change.new))
         let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"
@@ -44,7 +44,7 @@ enum SentinelCommand {
             (["name", name, "ip", host, "port", port, "flags", flags] + more.flatMap { [$0, $1] }).map(Reply.text))
     }
 
-    /// Clients expect an IPv6 address without brackets.
+    /// Splits `host:port`. It removes the brackets of an IPv6 address, because clients expect none.
     private static func split(_ address: String) -> (host: String, port: String) {
         guard let colon = address.lastIndex(of: ":") else { return (address, "") }
         return (address[..<colon].filter { $0 != "[" && $0 != "]" }, String(address[address.index(after: colon)...]))

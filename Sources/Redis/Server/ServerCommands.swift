@@ -5,28 +5,30 @@ import KVSystem
 
 /// ROLE and WAIT, with the fields that clients check.
 enum ServerCommands {
-    /// Clients choose their commands by this, and some reject versions before 7.
+    /// The reported Redis version. Clients choose their commands by it, and some reject versions before 7.
     static let redisVersion = "7.2.4"
 
-    /// 40 hexadecimal digits, different for each listener and start.
+    /// The `run_id`: 40 hexadecimal digits, different for each listener and start.
     static func runID(_ listener: Listener) -> String {
         String(SHA256.hexadecimal(Array(String(listener.sender).utf8)).prefix(40))
     }
 
-    /// A listener that is cut off looks like a replica without a master, which no health check or client accepts.
+    /// The reply to ROLE. A listener that is cut off looks like a replica without a master, which no health check or
+    /// client accepts.
     static func role(_ listener: Listener) -> Reply {
         guard listener.isCutOff else { return .array([.text("master"), .integer(0), .array([])]) }
         return .array([.text("slave"), .text(""), .integer(0), .text("connect"), .integer(-1)])
     }
 
-    /// Fails PING at a listener that is cut off.
+    /// Throws if the listener is cut off, which makes PING fail.
     static func checkLinks(_ listener: Listener) throws(CommandError) {
         guard listener.isCutOff else { return }
         throw CommandError(
             code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")
     }
 
-    /// Every acknowledged write is already durable on a write quorum, so there is nothing to wait for.
+    /// WAIT and WAITAOF. Every acknowledged write is already durable on a write quorum, so there is nothing to wait
+    /// for.
     static func wait(_ arguments: [Bytes], _ listener: Listener, version: ProtocolVersion) throws -> Action {
         guard try arguments[1...].map({ try $0.integer() }).last ?? 0 >= 0 else {
             throw CommandError("timeout is negative")

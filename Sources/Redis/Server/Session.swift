@@ -5,7 +5,7 @@ import KVSecurity
 
 /// The state that a client's commands change. It advances as commands are parsed, ahead of their results.
 final class Session {
-    /// Set by CLIENT REPLY.
+    /// The mode that CLIENT REPLY sets.
     enum ReplyMode: String {
         case on, off, skip
     }
@@ -45,7 +45,7 @@ final class Session {
     var bufferBytes: Int { transaction.bytes + topics.bytes }
 
     func end() {
-        // A write in progress keeps the session alive.
+        // Release the transaction's memory now, because a write in progress keeps the session alive.
         transaction = TransactionState()
         topics.removeAll()
         credentials.end()
@@ -53,7 +53,7 @@ final class Session {
 
     /// Whether this is a (P)SUBSCRIBE that the subscription backlog would reject now. Clients do not retry that error.
     func mustWait(_ arguments: [Bytes]) -> Bool {
-        // The length spares most commands the comparison.
+        // Checking the length first avoids the string comparison for most commands.
         guard 9...10 ~= arguments[0].count, ["subscribe", "psubscribe"].contains(arguments[0].keyword) else {
             return false
         }
@@ -91,7 +91,7 @@ final class Session {
         }
     }
 
-    /// Returns the encoded reply.
+    /// Applies a response to the session's state, and returns the encoded reply.
     func complete(_ request: Request, with response: Response) -> Bytes {
         if case .watch(let keys) = request.body {
             if case .versions(let versions) = response {
@@ -150,7 +150,7 @@ final class Session {
         return reply(.failure("EXECABORT Transaction discarded because of: \(cause)"))
     }
 
-    /// `nil` for the commands that are not queued.
+    /// Handles a command after MULTI. Returns `nil` for QUIT and RESET, which run as usual.
     private func handleInTransaction(_ call: Request.Call) throws -> Action? {
         switch call.command.name {
         case "exec":
@@ -212,7 +212,7 @@ final class Session {
         return reply(.ok)
     }
 
-    /// The commands without a handler that are also allowed in a transaction.
+    /// Runs a command that has no handler and is also allowed in a transaction.
     private func respond(_ call: Request.Call) throws -> Reply {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)

@@ -13,16 +13,16 @@ struct SessionActivity {
     ]
 
     private var lastName: String = "NULL"
-    /// The second argument, if it may be a subcommand.
+    /// The last command's second argument, if it may be a subcommand.
     private var lastWord: Bytes?
     private var hasListedMasters: Bool = false
     private var hasUsedDatabase: Bool = false
 
-    /// Whether INFO reports `redis_mode:sentinel`. StackExchange.Redis requires that of a Sentinel and must not get it
-    /// from a master, but here both have the same port.
+    /// Whether INFO reports `redis_mode:sentinel`. StackExchange.Redis requires that mode from a Sentinel and must not
+    /// get it from a master, but here both have the same port.
     var isSentinelClient: Bool { hasListedMasters && !hasUsedDatabase }
 
-    /// Such as `get` or `client|list`.
+    /// The name of the last command, such as `get` or `client|list`.
     var lastCommand: String {
         guard Self.containers.contains(lastName), let word = lastWord?.keyword,
             word.utf8.allSatisfy({ (0x61...0x7A).contains($0) || $0 == UInt8(ascii: "-") })

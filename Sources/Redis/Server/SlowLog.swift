@@ -2,11 +2,11 @@ import KVRedisCommands
 import KVRedisExecutor
 
 /// A listener's slowest recent requests, timed from their submission to their reply. The commands that the listener
-/// handles itself are never logged, so neither are the tokens in AUTH and HELLO.
+/// handles itself are never logged, which keeps the tokens in AUTH and HELLO out of the log.
 struct SlowLog {
     private struct Entry {
         let id: Int
-        /// Seconds since 1970.
+        /// When the entry was logged, in seconds since 1970.
         let time: UInt64
         let microseconds: UInt64
         let arguments: [Bytes]
@@ -26,19 +26,21 @@ struct SlowLog {
         "HELP", "    Print this help.",
     ]
 
-    /// In microseconds. A negative value turns the log off.
+    /// The minimum duration to log, in microseconds. A negative value turns the log off.
     var threshold: Int64 = 10_000
     var maximumLength: Int = 128 {
         didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
     }
     private var entries: ArraySlice<Entry> = []
-    /// Separate, so that read-only tokens cannot displace the entries of other clients.
+    /// The entries of read-only tokens. They are kept separately, so that they cannot displace the entries of other
+    /// clients.
     private var readOnlyEntries: ArraySlice<Entry> = []
     private var nextID: Int = 0
 
     func isSlow(microseconds: UInt64) -> Bool { threshold >= 0 && microseconds >= UInt64(threshold) }
 
-    /// Pipelined requests get their replies together, so they get one entry, which shows the most likely cause.
+    /// Logs requests that ran together. Pipelined requests get their replies together, so they get one entry, which
+    /// shows the request most likely to be slow.
     mutating func add(_ requests: ArraySlice<Request>, microseconds: UInt64, wall: UInt64, from session: Session) {
         guard let request = requests.first(where: Self.mayBeLong) ?? requests.first else { return }
         let arguments: [Bytes] =
@@ -56,7 +58,8 @@ struct SlowLog {
         }
     }
 
-    /// A read-only token sees only its own entries: arguments can be messages and values that it could not read.
+    /// Runs SLOWLOG. A read-only token sees only its own entries, because other clients' arguments can be messages and
+    /// values that the token could not read.
     mutating func run(_ arguments: [Bytes], readOnlyToken: String?) throws -> Reply {
         let visible: [Entry] =
             readOnlyToken == nil

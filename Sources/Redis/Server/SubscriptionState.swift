@@ -9,7 +9,8 @@ struct SubscriptionState {
 
     private let client: DatabaseClient
     private unowned let subscriber: Connection
-    /// A client can change its token while it is subscribed, so each topic remembers its quota.
+    /// The subscribed topics. Each topic remembers its quota, because a client can change its token while it is
+    /// subscribed.
     private var topics: [Topic: (sequence: Int, quota: SubscriptionQuota)] = [:]
     private var sequence = 0
     private(set) var bytes = 0
@@ -37,7 +38,7 @@ struct SubscriptionState {
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         if isAdding {
             guard !isBacklogged(readOnlyToken: readOnlyToken) else { throw Self.backlogged }
-            // Lazily, so that a command far beyond the quota ends early.
+            // Check lazily, so that a command far beyond the quota fails early.
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
         if names.isEmpty {

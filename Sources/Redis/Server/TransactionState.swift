@@ -16,7 +16,8 @@ struct TransactionState {
     private var watches: [Request.Watch] = []
     private var watched: Set<Name> = []
     private var watchBytes = 0
-    /// A client may ignore the error of WATCH, and must not get an unconditional transaction for it.
+    /// Whether a WATCH has failed. A client may ignore that error, and its transaction must not then run
+    /// unconditionally.
     private var hasWatchFailed = false
 
     var bytes: Int { callBytes + watchBytes }
@@ -39,7 +40,7 @@ struct TransactionState {
         calls.append(call)
     }
 
-    /// The keys that are not watched yet. Watching a key again must not forget an earlier change.
+    /// The keys that are not watched yet. Watching a key again must not hide an earlier change to it.
     mutating func unwatched(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
         var seen: Set<Bytes> = []
         let new = keys.filter { !watched.contains(Name(database: database, key: $0)) && seen.insert($0).inserted }
@@ -61,8 +62,8 @@ struct TransactionState {
         }
     }
 
-    /// The request for EXEC; `nil` if its watches cannot hold.
-    /// - Parameter respond: the step for a command that the listener handles.
+    /// The request body for EXEC; `nil` if a WATCH has failed.
+    /// - Parameter respond: returns the step for a command that the listener handles.
     func body(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
         guard !hasFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")

@@ -39,9 +39,10 @@ package struct CollectionPreview {
     private let limit: Int
     private var records: [Key: Record] = [:]
 
+    /// Creates a preview of the collection whose head is `head`.
     /// - Parameters:
     ///   - key: the Redis key, for error messages.
-    ///   - limit: the most elements to return. Each step starts from the head, so keep it small.
+    ///   - limit: the maximum number of elements to return. Each step starts from the head, so keep the limit small.
     package init(key: Bytes, head: Entry, layout: KeyLayout, limit: Int) {
         self.key = key
         self.head = head
@@ -49,14 +50,16 @@ package struct CollectionPreview {
         self.limit = max(limit, 0)
     }
 
+    /// Provides a record that `next` requested.
     /// - Parameter value: `nil` if the record does not exist.
     package mutating func supply(_ value: Bytes?, for page: Key) {
         records[page] = Record(key: page, version: Version(ballot: .zero, sequence: 0), value: value)
     }
 
+    /// Returns the elements, or the key of the next record to fetch.
     /// - Throws: `CommandError` if the head is a string or a record is invalid. A collection that changed after its
-    ///   head was read looks corrupt too, so read the head again before reporting that. `CommandAbort` if the elements
-    ///   exceed `CommandLimits.readBytes`.
+    ///   head was read looks corrupt too, so read the head again before reporting corruption. `CommandAbort` if the
+    ///   elements exceed `CommandLimits.readBytes`.
     package func next() throws -> Step {
         guard head.type != .string else { throw CommandError.wrongType }
         let set = RecordSet(source: FetchedRecords(records), now: 0, limits: CommandLimits())

@@ -130,7 +130,7 @@ enum HashCommands {
     }
 
     private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        // Redis checks the cursor, then the key, and the options only if the key exists.
+        // Redis checks the cursor first and then the key. It checks the options only if the key exists.
         let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
         guard let tree = try fields(arguments, context) else { return cursor.reply([], next: nil, context) }
         let options = try ScanOptions(arguments[2...], key: arguments[1], context)

@@ -105,7 +105,7 @@ enum ListCommands {
         return options.count == nil ? found.first ?? .null : .array(found)
     }
 
-    /// A negative index counts from the end.
+    /// Converts an index to a rank; `nil` if it is out of range. A negative index counts from the end.
     private static func rank(_ index: Int64, count: Int) -> Int? {
         let rank = Int(index) + (index < 0 ? count : 0)
         return (0..<count).contains(rank) ? rank : nil
@@ -122,9 +122,9 @@ enum ListCommands {
 /// The options of LPOS.
 private struct PositionOptions {
     private(set) var isReversed = false
-    /// The number of matches before the first that is returned.
+    /// The number of matches to skip before the first returned match.
     private(set) var skipped = 0
-    /// `nil` without COUNT, when the reply is not an array.
+    /// The COUNT option. Without it, this is `nil` and the reply is not an array.
     private(set) var count: Int?
     /// The number of elements to examine.
     private(set) var length = Int.max
@@ -150,7 +150,7 @@ private struct PositionOptions {
         }
     }
 
-    /// 0 means unlimited.
+    /// Parses the value of COUNT or MAXLEN, where 0 means unlimited.
     private static func limit(_ argument: Bytes, _ name: String) throws -> Int {
         guard let number = argument.asInteger, number >= 0 else { throw CommandError("\(name) can't be negative") }
         return number == 0 ? .max : Int(number)
@@ -158,7 +158,7 @@ private struct PositionOptions {
 }
 
 extension Bytes {
-    /// Parses an argument whose sign selects a direction or mode, and whose magnitude must therefore fit.
+    /// Parses an integer whose sign selects a direction or mode. Rejects `Int64.min`, whose absolute value overflows.
     func negatableInteger() throws -> Int64 {
         let number = try integer()
         guard number != .min else {

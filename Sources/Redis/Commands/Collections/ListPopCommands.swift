@@ -67,7 +67,7 @@ enum ListPopCommands {
         }
     }
 
-    /// `nil` if the key does not exist.
+    /// Pops up to `count` elements and saves the list. Returns `nil` if the key does not exist.
     private static func take(_ count: Int, from end: ListEnd, of key: Bytes, _ context: CommandContext) throws
         -> [Reply]?
     {

@@ -38,7 +38,7 @@ enum MemoryUsageCommand {
         return samples
     }
 
-    /// Extrapolates from the first items, without reading any long field.
+    /// Estimates the size of all items from the first `samples` items, without reading any long field.
     private static func itemBytes(of tree: Tree, samples: Int) throws -> Double {
         let sample = tree.ranks.prefix(samples)
         var (walk, bytes) = (TreeWalk(store: tree.store, reversed: false, prefetching: nil), 0.0)

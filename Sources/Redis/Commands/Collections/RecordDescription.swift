@@ -4,25 +4,25 @@ import KVProtocols
 package struct RecordDescription: Hashable, Sendable {
     package static let maximumElements = 20
     private static let maximumTextBytes = 200
-    /// A stream entry's ID and ten fields with their values.
+    /// The maximum number of strings in a row: a stream entry's ID and ten fields with their values.
     private static let maximumTexts = 21
 
     /// One line, such as `Redis list, 3 elements`.
     package private(set) var summary: String
-    /// `nil` for an internal record.
+    /// The type of the Redis value; `nil` for an internal record.
     package private(set) var type: ValueType?
     package private(set) var count: Int?
-    /// The first elements, in the form of `CollectionPreview`, as far as the given pages contain them.
+    /// The first elements that the given pages contain, as rows of a `CollectionPreview`.
     package private(set) var elements: [[String]] = []
     /// The page to fetch next to get more elements.
     package private(set) var needs: Key?
     /// Whether the records are inconsistent with each other, for example because the collection changed between reads.
     package private(set) var isInconsistent = false
 
-    /// `nil` for a plain string, and for a record that does not belong to a Redis database.
+    /// Describes a record. Returns `nil` for a plain string, and for a record that does not belong to a Redis database.
     /// - Parameters:
-    ///   - value: the start of the value is enough for the summary.
-    ///   - pages: the records that earlier descriptions needed, with `nil` for those that do not exist.
+    ///   - value: the record's value. A prefix of the value is enough for the summary.
+    ///   - pages: the records that earlier descriptions requested in `needs`, with `nil` for records that do not exist.
     package init?(key: Bytes, value: Bytes, pages: [Key: Bytes?] = [:]) {
         guard Envelope.isPresent(in: value), key.first == UInt8(ascii: "{"),
             let end = key.firstIndex(of: UInt8(ascii: "}")), let layout = KeyLayout(database: Bytes(key[1..<end]).text)
@@ -49,7 +49,7 @@ package struct RecordDescription: Hashable, Sendable {
         for limit in 1..<Self.maximumElements where !read(limit, of: head, layout, pages) { break }
     }
 
-    /// Returns whether the pages were sufficient.
+    /// Reads up to `limit` elements into `elements`. Returns whether the pages were sufficient.
     private mutating func read(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?]) -> Bool {
         var preview = CollectionPreview(key: [], head: head, layout: layout, limit: limit)
         for (key, value) in pages { preview.supply(value, for: key) }
@@ -85,10 +85,10 @@ package struct RecordDescription: Hashable, Sendable {
         }
     }
 
-    /// The start of the bytes. Binary data has escapes as in redis-cli.
+    /// Formats the bytes for display, truncated to `maximumTextBytes`. Binary data is escaped as in redis-cli.
     private static func text(_ bytes: Bytes) -> String {
         let isTruncated = bytes.count > maximumTextBytes
-        // The cut may fall inside a character.
+        // Truncation may split a UTF-8 character, so try up to three shorter prefixes.
         let starts = (0...(isTruncated ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
         let text =
             starts.first { isUTF8($0) }?.text

@@ -2,8 +2,8 @@ import KVProtocols
 
 /// The references between stored records, for tools that copy or delete records without a listener.
 package enum StoredLinks {
-    /// The tree ID of a collection that has pages; `nil` for any other value. The start of the value is enough, unless
-    /// its key was truncated.
+    /// The tree ID of a collection that has pages; `nil` for any other value. A prefix of the value is enough, unless
+    /// the stored key was truncated.
     package static func tree(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         return head.pageCount > 0 ? head.tree : nil
@@ -20,7 +20,8 @@ package enum StoredLinks {
         (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
     }
 
-    /// Whether the value is a marked root or a stream that only executors of cluster level 9 can read.
+    /// Whether only executors of cluster level 9 can read the value: a root with a `WriteSetMarker`, or a stream with
+    /// extended metadata.
     package static func needsLevel9(_ value: Bytes) -> Bool {
         guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
             return WriteSetMarker(stored: value) != nil
@@ -28,12 +29,13 @@ package enum StoredLinks {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
         var reader: ByteReader = ByteReader(head.payload)
         guard (try? reader.count()) != nil, let metadata = try? reader.sized() else { return false }
-        // Before that level, the metadata is only the last ID.
+        // Before level 9, the metadata is only the last ID.
         return metadata.count > 16
     }
 
-    /// A head's contribution to its tree's balance. The contributions of the head and all pages add up to 0 if every
-    /// page is the one that its parent refers to. `nil` if the head is invalid.
+    /// A head's contribution to its tree's balance, which is a checksum over the links between pages. The contributions
+    /// of the head and all pages add up to 0 if every page matches the link in its parent. `nil` if the head is
+    /// invalid.
     package static func balance(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)

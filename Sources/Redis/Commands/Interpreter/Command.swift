@@ -1,7 +1,7 @@
 /// A row of the command table, which drives dispatch, routing, permissions, `COMMAND` and the documentation.
 package final class Command: Sendable {
-    /// Receives the arguments including the name, in a number that matches the arity. A `CommandError` undoes the
-    /// command's writes.
+    /// Runs a command. It receives the arguments, including the name, whose number matches the arity. Throwing a
+    /// `CommandError` undoes the command's writes.
     package typealias Handler = @Sendable (_ arguments: [Bytes], _ context: CommandContext) throws -> Reply
 
     package struct Flags: OptionSet, Sendable {
@@ -16,12 +16,13 @@ package final class Command: Sendable {
         /// May call `CommandContext.wait`.
         package static let blocking = Flags(rawValue: 4)
         package static let noScript = Flags(rawValue: 8)
-        /// Its running time is not bounded by the bytes that it receives and reads, so it never runs on the node's
-        /// event loop.
+        /// The command's running time is not bounded by the bytes that it receives and reads, so it never runs on the
+        /// node's event loop.
         package static let long = Flags(rawValue: 16)
         /// May call `CommandContext.continueLater`.
         package static let incremental = Flags(rawValue: 32)
-        /// A write that removes data, or hands a queue's element to a consumer. A full disk accepts its few records.
+        /// A write that removes data, or delivers a queue's element to a consumer. The few records that it stores are
+        /// accepted on a full disk.
         package static let removal = Flags(rawValue: 64 | write.rawValue)
     }
 
@@ -43,13 +44,13 @@ package final class Command: Sendable {
         package static let all = Keys.range(first: 1, last: -1)
     }
 
-    /// In lower case.
+    /// The command's name in lower case.
     package let name: String
     /// The number of arguments including the name. A negative arity is a minimum.
     package let arity: Int
     package let flags: Flags
     package let keys: Keys
-    /// `nil` for commands that need a connection, which the listener handles.
+    /// The implementation; `nil` for commands that need a connection, which the listener handles.
     package let handler: Handler?
 
     package init(_ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .none, _ handler: Handler?) {
@@ -62,7 +63,7 @@ package final class Command: Sendable {
 
     package var mayWrite: Bool { !flags.isDisjoint(with: [.write, .mayWrite]) }
 
-    /// The keys that the arguments name, as far as they are valid.
+    /// The keys among the arguments. If the arguments are malformed, the result may be incomplete or empty.
     package func keys(in arguments: [Bytes]) -> [Bytes] {
         switch keys {
         case .none:

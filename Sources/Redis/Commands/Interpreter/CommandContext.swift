@@ -13,46 +13,49 @@ package protocol CommandEnvironment: AnyObject {
 
 /// The state in which one command, transaction or script runs.
 package final class CommandContext {
-    /// A blocking command that found nothing.
+    /// Describes the wait of a blocking command that found nothing.
     package struct Wait: Hashable, Sendable {
         package var keys: [Bytes]
         package var type: ValueType
-        /// The consumer group that it reads.
+        /// The consumer group that the command reads.
         package var group: Bytes?
-        /// In milliseconds; 0 means forever.
+        /// The timeout in milliseconds; 0 means forever.
         package var timeout: UInt64
         /// The command to run when a key is ready, if it differs from the original.
         package var retry: [Bytes]?
     }
 
-    /// About the length of a value's header and line end.
+    /// The approximate length of a RESP value's header and line ending.
     private static let framingBytes = 12
-    /// A group commit loads the keys of shorter commands before it starts.
+    /// The argument count above which `call` prefetches a command's keys. A group commit loads the keys of shorter
+    /// commands before it starts.
     private static let manyArguments: Int = 256
 
     package let keyspace: Keyspace
     package let environment: any CommandEnvironment
     package var database: Int
-    /// For the few replies whose structure depends on it. Scripts change it while they call commands.
+    /// The RESP version, which determines the structure of a few replies. Scripts change it while they call commands.
     package var version: ProtocolVersion
     /// Whether the client's token permits writes.
     package var mayWrite = true
-    /// False inside a transaction or script, which can neither block nor continue later.
+    /// Whether the command runs outside a transaction or script. Only then can it block or continue later.
     package var isStandalone = true
     /// Whether replies go to a client, so that commands may return `Reply.encoded`.
     package var encodesReplies = false
-    /// The place in line of a blocking command that is being retried.
+    /// The position in the wait queue of a blocking command that is being retried.
     package var ticket: UInt64?
     /// The position that an incremental command passed to `continueLater`.
     package var resumePosition: Bytes?
 
-    /// For the audit trail, because a listener cannot see which commands a script calls.
+    /// The flush commands that scripts have called. The audit trail needs them, because a listener cannot see which
+    /// commands a script calls.
     package internal(set) var scriptFlushes: Flushes = Flushes()
     package private(set) var pendingWait: Wait?
     package private(set) var continuation: Bytes?
     private var publishedBytes = 0
     private var storesOfRemovals = 0
-    /// The number of publications when the last command started. Like the savepoint of the records, it does not nest.
+    /// The number of publications when the last command started. Like the savepoint of the records, this savepoint does
+    /// not nest.
     private var earlierPublications: Int = 0
 
     package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
@@ -62,13 +65,13 @@ package final class CommandContext {
         self.version = version
     }
 
-    /// Milliseconds since 1970. It does not advance during a group commit.
+    /// The current time in milliseconds since 1970. It does not advance during a group commit.
     package var now: UInt64 { keyspace.records.now }
     package var limits: CommandLimits { keyspace.records.limits }
     package var budget: RequestBudget { keyspace.records.budget }
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
-    /// Whether nothing was stored except by commands with the flag `removal`.
+    /// Whether only commands with the flag `removal` have stored records.
     package var onlyRemoves: Bool { storesOfRemovals == keyspace.records.unitStores }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
@@ -99,7 +102,8 @@ package final class CommandContext {
         }
     }
 
-    /// On the worker thread, reading keys one at a time costs a round trip to the event loop for each.
+    /// Loads a command's keys in one batch. On the worker thread, reading them one at a time costs a round trip to the
+    /// event loop per key.
     private func prefetchKeys(of command: Command, _ arguments: [Bytes]) throws {
         // The stored name of a long key is a digest, which is too expensive to compute twice.
         let keys = command.keys(in: arguments).prefix(limits.readRecords).filter { $0.count <= 256 }
@@ -129,7 +133,7 @@ package final class CommandContext {
 
     package func put(_ key: Bytes, _ entry: Entry) throws { try keyspace.put(key, entry, in: database) }
 
-    /// Stores a string, and reports that with a keyspace event.
+    /// Stores a string, and emits a keyspace event.
     func put(_ key: Bytes, _ entry: Entry, event: String) throws {
         try put(key, entry)
         notify(.string, event, key)
@@ -155,8 +159,9 @@ package final class CommandContext {
 
     // MARK: Blocking and incremental commands
 
-    /// Whether a blocking pop may take from the key now: it has more elements than earlier clients are waiting for.
-    /// - Throws: `CommandError.wrongType`, but not on a retry, when the client keeps waiting as it does in Redis.
+    /// Whether a blocking pop may take from the key now, which requires more elements than there are earlier waiting
+    /// clients.
+    /// - Throws: `CommandError.wrongType`, except on a retry, when the client keeps waiting as it does in Redis.
     package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
         guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
         return !isStandalone
@@ -168,7 +173,7 @@ package final class CommandContext {
         isStandalone ? environment.waiters(for: key, in: database, type: .stream, group: group, before: ticket) : 0
     }
 
-    /// Blocks the client until a key is ready, when the command runs again. Return the result from the handler.
+    /// Blocks the client until a key is ready, and then runs the command again. The handler must return the result.
     /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
     package func wait(
         for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retry: [Bytes]? = nil,

@@ -1,6 +1,6 @@
 /// Every supported command.
 package enum CommandTable {
-    /// By Redis's group names.
+    /// The commands, grouped under Redis's group names.
     package static let groups: [(name: String, commands: [Command])] = [
         ("string", StringCommands.all),
         ("bitmap", BitCommands.all + BitFieldCommands.all),

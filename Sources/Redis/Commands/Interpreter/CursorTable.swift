@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Maps the numeric cursors of SCAN, HSCAN, SSCAN and ZSCAN to positions. It is bounded and in memory only. An unknown
-/// cursor restarts its iteration, which repeats elements but misses none.
+/// Maps the numeric cursors of SCAN, HSCAN, SSCAN and ZSCAN to positions. The table is bounded and in memory only. An
+/// unknown cursor restarts its iteration, which repeats elements but misses none.
 ///
-/// Cursors are evicted only by others of their kind. In particular, the many steps of a fast iteration cannot evict the
-/// cursor at which a slow one waits.
+/// A cursor is evicted only by cursors in the same pool. In particular, the many steps of a fast iteration cannot evict
+/// the current cursor of a slow iteration.
 package final class CursorTable {
     /// Keeps at least the newest `capacity` bytes of positions, and at most twice that.
     private struct Pool {
@@ -36,9 +36,10 @@ package final class CursorTable {
 
     /// Whether the running request comes from a token that may only read.
     package var servesReadOnlyToken = false
-    /// Cursors that no client has continued from: short and long ones, and then the same for read-only tokens.
+    /// The cursors that no client has used yet. The four pools hold short and long positions, and then short and long
+    /// positions of read-only tokens.
     private var open: [Pool]
-    /// A used cursor is needed only if its command runs again.
+    /// The cursors that a client has used. They are needed only if the command runs again.
     private var used: [Pool]
     private var random: SplitMix64
 
@@ -57,7 +58,7 @@ package final class CursorTable {
         return cursor
     }
 
-    /// `nil` means the start.
+    /// The cursor's position; `nil` means the start of the iteration.
     package func position(of cursor: UInt64) -> Bytes? {
         for index in open.indices {
             guard let position = open[index].remove(cursor) else { continue }

@@ -15,12 +15,12 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
     static let expired: EventClasses = EventClasses(rawValue: 1 << 8)
     static let stream: EventClasses = EventClasses(rawValue: 1 << 10)
     static let new: EventClasses = EventClasses(rawValue: 1 << 12)
-    /// These two are accepted because `A` includes them. They have no events.
+    /// `evicted` and `module` have no events. They are accepted because `A` includes them.
     private static let evicted: EventClasses = EventClasses(rawValue: 1 << 9)
     private static let module: EventClasses = EventClasses(rawValue: 1 << 11)
     private static let all: EventClasses = [generic, string, list, set, hash, zset, expired, evicted, stream, module]
 
-    /// In the order in which Redis prints them.
+    /// The letter of each class, in the order in which Redis prints them.
     private static let letters: KeyValuePairs<Unicode.Scalar, EventClasses> = [
         "A": all, "g": generic, "$": string, "l": list, "s": set, "h": hash, "z": zset, "x": expired, "e": evicted,
         "t": stream, "d": module, "n": new, "K": keyspace, "E": keyevent,
@@ -77,6 +77,6 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
 }
 
 extension ClusterLevel {
-    /// The first level at which every leader keeps the `EventClasses` in the root, and knows `SettingCommands`.
+    /// The first level at which every leader keeps the `EventClasses` in the root, and supports `SettingCommands`.
     package static let keyspaceNotifications: Int = 9
 }

@@ -1,6 +1,7 @@
 /// A pattern of KEYS, SCAN or PSUBSCRIBE: `*`, `?`, `[a-z]`, `[^a]` and backslash escapes.
 package struct Glob: Hashable, Sendable {
-    /// As in Redis, a pattern with more runs of `*` before its end matches nothing.
+    /// The maximum number of runs of `*` before the end of a pattern. As in Redis, a pattern with more runs matches
+    /// nothing.
     private static let maximumStars = 1_000
 
     private static let stepsPerCharge = 4_096
@@ -14,7 +15,8 @@ package struct Glob: Hashable, Sendable {
         Array(pattern.prefix(CommandLimits.keyBytes).prefix { !"*?[\\".utf8.contains($0) })
     }
 
-    /// Only for short patterns and texts: it takes O(pattern length × text length) at worst.
+    /// Matches without a budget. Use it only for short patterns and texts, because it takes O(pattern length × text
+    /// length) at worst.
     package func matches(_ text: Bytes) -> Bool {
         var steps = 0
         return matches(text, steps: &steps) { _ in }
@@ -57,7 +59,8 @@ package struct Glob: Hashable, Sendable {
         return position + trailingStars == pattern.count
     }
 
-    /// The position after the pattern's element, if it matches the byte.
+    /// Matches `byte` against the pattern element at `position`. Returns the position after that element, or `nil` on a
+    /// mismatch.
     private func match(_ byte: UInt8, at position: Int, steps: inout Int) -> Int? {
         switch pattern[position] {
         case UInt8(ascii: "?"): position + 1

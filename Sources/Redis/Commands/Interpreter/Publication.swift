@@ -1,11 +1,12 @@
-/// A message for subscribers, which is delivered once its cause is durable.
+/// A message for subscribers, which is delivered once the group commit that produced it is durable.
 package enum Publication: Sendable {
     case message(channel: Bytes, Bytes)
-    /// Its channel names are built only on delivery, because one command can have hundreds of thousands of events.
+    /// A keyspace event. Its channel names are built only on delivery, because one command can emit hundreds of
+    /// thousands of events.
     case event(String, key: Bytes, database: Int, channels: EventClasses)
 
-    /// The memory limit for the publications of a group commit, and for those that await delivery. Further events are
-    /// dropped, so that they never make a command fail.
+    /// The memory limit for the publications of a group commit, and for the publications that await delivery. Further
+    /// events are dropped, so that they never make a command fail.
     package static let maximumBytes: Int = 64 << 20
 
     /// Whether a channel or pattern starts with the prefix of the keyspace event channels.
@@ -13,7 +14,7 @@ package enum Publication: Sendable {
 
     package var isEvent: Bool { if case .event = self { true } else { false } }
 
-    /// Its approximate size in memory.
+    /// The publication's approximate size in memory.
     package var bytes: Int {
         switch self {
         case .message(let channel, let message): channel.count + message.count + 64
@@ -28,7 +29,7 @@ package enum Publication: Sendable {
         case .event(let name, let key, let database, let channels):
             var messages: [(channel: Bytes, message: Bytes)] = []
             let prefix: Bytes = channels.contains(.keyspace) ? Array("__keyspace@\(database)__:".utf8) : []
-            // The limits on patterns bound the time for matching only together with the limit on channels.
+            // Enforce the channel length limit, because the limits on patterns alone do not bound the matching time.
             if !prefix.isEmpty, prefix.count + key.count <= CommandLimits.channelBytes {
                 messages.append((prefix + key, Array(name.utf8)))
             }
@@ -41,7 +42,7 @@ package enum Publication: Sendable {
 /// The publications of a group commit, in order.
 package struct Outbox {
     package private(set) var publications: [Publication] = []
-    /// Whether an event did not fit.
+    /// Whether an event was dropped because it exceeded the memory limit.
     package private(set) var hasOverflowed = false
     private var bytes: Int = 0
 
@@ -55,7 +56,7 @@ package struct Outbox {
         bytes += publication.bytes
     }
 
-    /// Keeps only the first publications.
+    /// Keeps only the first `count` publications.
     package mutating func rollBack(to count: Int) {
         while publications.count > count, let last = publications.popLast() { bytes -= last.bytes }
     }

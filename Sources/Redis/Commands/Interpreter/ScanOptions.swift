@@ -1,6 +1,6 @@
 /// The arguments that SCAN, HSCAN, SSCAN and ZSCAN share.
 struct ScanOptions {
-    /// COUNT is only a hint, so a larger one is reduced.
+    /// The maximum COUNT. The option is only a hint, so a larger value is clamped.
     private static let maximumCount: Int64 = 10_000
 
     /// Where the previous call ended; `nil` at the start.
@@ -16,7 +16,8 @@ struct ScanOptions {
     ///   - key: the collection, or `nil` for SCAN, which alone accepts TYPE.
     init(_ arguments: ArraySlice<Bytes>, key: Bytes?, _ context: CommandContext) throws {
         guard let cursor = arguments.first.flatMap({ UInt64($0.text) }) else { throw CommandError("invalid cursor") }
-        // A cursor of another iteration must not skip elements of this one.
+        // Tag each position with its database and key, so that a cursor of another iteration cannot make this iteration
+        // skip elements.
         var scope: Bytes = [UInt8(context.database), key == nil ? 0 : 1]
         scope.appendSized(key ?? [])
         let stored = context.environment.cursors.position(of: cursor)

@@ -1,5 +1,5 @@
-/// The channels on which Redis Sentinel reports events. Clients reconnect to an address that arrives there, so only a
-/// listener may use them.
+/// The channels on which Redis Sentinel reports events. Clients reconnect to the addresses published there, so only a
+/// listener may publish to these channels.
 package enum SentinelChannel {
     package static let switchMaster = Array("+switch-master".utf8)
 

@@ -1,4 +1,4 @@
-/// Commands about the connection and the server. Those with a handler also work inside scripts.
+/// Commands for the connection and the server. The commands that have a handler also work inside scripts.
 enum SessionCommands {
     static let transactions = [
         Command("multi", 1, .noScript, nil),

@@ -1,13 +1,14 @@
-/// The parts of CONFIG that run at the leader, because the setting belongs to the database. Only listeners send them,
-/// so they are not in `CommandTable`.
+/// The parts of CONFIG that run at the leader, because the setting belongs to the database. Only listeners send these
+/// commands, so they are not in `CommandTable`.
 package enum SettingCommands {
-    /// The arguments are the names and values of the listener's own settings that the reply includes.
+    /// CONFIG GET. The arguments are the names and values of the listener's own settings, which are included in the
+    /// reply.
     package static let get: Command = Command("config|get", -1) { arguments, context in
         let classes: EventClasses = try context.keyspace.root().eventClasses
         return .map(arguments[1...].map(Reply.bulk) + [.text(EventClasses.settingName), .text(classes.description)])
     }
 
-    /// The argument is the new value.
+    /// CONFIG SET. The argument is the new value.
     package static let set: Command = Command("config|set", 2, .write) { arguments, context in
         try context.keyspace.setEventClasses(EventClasses(parsing: arguments[1], level: context.keyspace.level))
         return .ok

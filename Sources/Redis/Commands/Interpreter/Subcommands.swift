@@ -1,6 +1,6 @@
 /// The subcommands of one command, with Redis's errors and a HELP subcommand.
 struct Subcommands {
-    /// The arity counts both names. A negative one is a minimum.
+    /// A subcommand. The arity includes the command and subcommand names. A negative arity is a minimum.
     typealias Row = (name: String, arity: Int, usage: String)
 
     private let rows: [Row]
@@ -13,7 +13,7 @@ struct Subcommands {
                 + "Try \(arguments[0].keyword.uppercased()) HELP.")
     }
 
-    /// Checks the subcommand and its arity, and returns it in lower case.
+    /// Checks the subcommand and its arity, and returns its name in lower case.
     func name(in arguments: [Bytes]) throws -> String {
         let name: String = arguments[1].keyword
         guard let row = rows.first(where: { $0.name == name }) else { throw CommandError.unknownSubcommand(arguments) }

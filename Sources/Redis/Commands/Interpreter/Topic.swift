@@ -2,7 +2,8 @@ import KVProtocols
 
 /// A channel or a pattern of channels.
 package struct Topic: Hashable, Sendable {
-    /// A subscription is looked up in several tables on the event loop, so its name is hashed only once.
+    /// The hash of `name`. It is computed only once, because a subscription is looked up in several tables on the event
+    /// loop.
     private let digest: UInt64
     package let name: Bytes
     package let isPattern: Bool

@@ -4,7 +4,7 @@ import KVProtocols
 package struct KeyCount: Hashable, Sendable {
     package var keys: Int = 0
     package var expiring: Int = 0
-    /// The total remaining milliseconds of the expiring keys. A sum of distant expiry times would overflow an integer.
+    /// The sum of the expiring keys' remaining milliseconds. Distant expiry times would overflow an integer.
     var totalLifetime: Double = 0
 
     package init() {}
@@ -18,26 +18,26 @@ package struct KeyCount: Hashable, Sendable {
     }
 }
 
-/// A short part of the walk over all numbered databases that counts their keys. Since cluster level 9.
+/// One short step of the scan that counts the keys of all numbered databases. Since cluster level 9.
 ///
-/// It is requested as DBSIZE with a position that starts with NUL, which no stored key contains and no client can set.
-/// The database's number and the position in it follow.
+/// A listener requests a step as DBSIZE with a resume position that starts with NUL, which no stored key contains and
+/// no client can set. The NUL is followed by the database number and the position in that database.
 package struct CensusStep {
     package static let start: Bytes = [0, 0]
     private static let sampledKeys: Int = 64
     private static let sampledBytes: Int = 256 << 10
 
-    /// By database.
+    /// The keys that this step counted, indexed by database number.
     package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databases)
-    /// The work, as a number of listed keys. A kilobyte of values counts as one.
+    /// The step's cost, as a number of listed keys. A kilobyte of values counts as one key.
     package private(set) var cost: Int = 0
-    /// `nil` after the last database.
+    /// The position of the next step; `nil` after the last database.
     package private(set) var next: Bytes?
 
     static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
 
     init(_ context: CommandContext) throws {
-        // Until the new leader has passed its barrier, a scan would make all other commands wait for that.
+        // A scan before the new leader has passed its barrier would make all other commands wait for the barrier.
         guard context.keyspace.allowsBlindWrites else { throw CommandError("the leader is not ready to count keys") }
         let position: Bytes = context.resumePosition ?? []
         var database: Int = Int(position.dropFirst().first ?? 0)
@@ -81,7 +81,7 @@ package struct CensusStep {
         return count
     }
 
-    /// Starts with NUL, unlike an error reply.
+    /// The encoded step. It starts with NUL, which distinguishes it from an error reply.
     var encoded: Bytes {
         var bytes: Bytes = [0]
         bytes.appendCount(cost)

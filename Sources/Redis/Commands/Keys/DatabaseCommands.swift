@@ -12,8 +12,9 @@ enum DatabaseCommands {
         Command("swapdb", 3, .write, swap),
     ]
 
-    /// ASYNC and SYNC are the same: the keys disappear immediately, and their space is reclaimed in the background.
-    /// - Parameter database: `nil` for all.
+    /// Runs FLUSHDB or FLUSHALL. ASYNC and SYNC are the same: the keys disappear immediately, and their space is
+    /// reclaimed in the background.
+    /// - Parameter database: `nil` for all databases.
     private static func flush(_ database: Int?, _ arguments: [Bytes], _ context: CommandContext) throws
         -> Reply
     {

@@ -1,4 +1,4 @@
-/// Commands that read and change a key's expiry, which is that of its record.
+/// Commands that read and change a key's expiry, which is stored as the expiry of the key's record.
 enum ExpiryCommands {
     static let all = [
         Command("expire", -3, .write, keys: .one) { try expire($0, in: .seconds, $1) },
@@ -63,7 +63,7 @@ enum ExpiryCommands {
 }
 
 extension CommandContext {
-    /// `nil` for an absent key, and 0 for one that never expires. Also works for a corrupt value.
+    /// The key's expiry time: `nil` if the key is absent, and 0 if it never expires. Also works for a corrupt value.
     func expiry(of key: Bytes) throws -> UInt64? {
         try keyspace.records.get(keyspace.storedKey(key, in: database))?.expiresAt
     }

@@ -1,4 +1,4 @@
-/// The four ways in which a command states when a key expires.
+/// The four ways in which a command can specify when a key expires.
 enum ExpiryForm {
     case seconds
     case milliseconds
@@ -19,8 +19,8 @@ enum ExpiryForm {
     private var scale: Int64 { self == .seconds || self == .unixSeconds ? 1_000 : 1 }
     private var isRelative: Bool { self == .seconds || self == .milliseconds }
 
-    /// Milliseconds since 1970. A time before then becomes 1, because 0 would mean never.
-    /// - Parameter arguments: the command, which the error names.
+    /// Converts `time` to milliseconds since 1970. A result below 1 becomes 1, because 0 would mean never.
+    /// - Parameter arguments: the command's arguments, for the error message.
     func deadline(_ time: Int64, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
         let scaled = time.multipliedReportingOverflow(by: scale)
         let sum = scaled.partialValue.addingReportingOverflow(isRelative ? Int64(clamping: now) : 0)
@@ -28,7 +28,7 @@ enum ExpiryForm {
         return UInt64(max(sum.partialValue, 1))
     }
 
-    /// For the string commands, which reject a time that is not positive.
+    /// Parses and converts the time of a string command. These commands reject a time that is not positive.
     func deadline(positive argument: Bytes, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
         let time = try argument.integer()
         guard time > 0 else { throw Self.invalidTime(in: arguments) }

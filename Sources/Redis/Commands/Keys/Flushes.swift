@@ -1,6 +1,6 @@
 /// A set of FLUSHALL and FLUSHDB commands.
 package struct Flushes: Hashable, Sendable {
-    /// One bit for the FLUSHDB of each database number, followed by one for FLUSHALL.
+    /// One bit for the FLUSHDB of each database number, followed by one bit for FLUSHALL.
     package private(set) var bits: UInt64
 
     package init(bits: UInt64 = 0) { self.bits = bits }

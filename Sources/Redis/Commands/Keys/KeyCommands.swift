@@ -77,6 +77,6 @@ enum KeyCommands {
 }
 
 extension CommandContext {
-    /// Also works for a corrupt value.
+    /// Whether the key exists. Also works for a corrupt value.
     func contains(_ key: Bytes) throws -> Bool { try keyspace.contains(key, in: database) }
 }

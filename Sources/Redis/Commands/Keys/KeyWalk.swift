@@ -1,14 +1,14 @@
-/// Walks over the keys of the selected database, in bounded steps. Work is counted in pages, not keys, because a page
-/// of tombstones costs as much as a full one.
+/// Iterates over the keys of the selected database in bounded steps. Work is counted in pages, not keys, because a page
+/// of tombstones costs as much as a page of live keys.
 enum KeyWalk {
     static let pageSize = 1_000
-    /// For one step of a command that can continue later, and for one call of SCAN.
+    /// The page limit for one step of a command that can continue later, and for one call of SCAN.
     static let pagesPerStep = 10
-    /// For a command that must finish in one group commit.
+    /// The page limit for a command that must finish in one group commit.
     static let maximumPages = 200
 
     /// Visits the keys page by page. A standalone command visits one step's keys and continues later.
-    /// - Parameter prefix: skips most keys that do not start with it.
+    /// - Parameter prefix: most keys without this prefix are skipped.
     static func visitAll(prefix: Bytes = [], _ context: CommandContext, _ visit: ([Bytes]) throws -> Void) throws {
         var position = context.resumePosition
         let allowance = ReadAllowance(context)
@@ -28,7 +28,7 @@ enum KeyWalk {
         context.continueLater(at: position)
     }
 
-    /// Ends a step that reads values early, so that it does not reach the read limit.
+    /// Signals when a step that reads values must stop early, so that it does not reach the read limit.
     struct ReadAllowance {
         private let records: RecordSet
         private let end: Int

@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// RANDOMKEY on a store that can only scan forwards. It treats the stored keys as a trie and follows random branches
-/// until the remaining keys fit in one page. All branches of a page or more are equally likely, so the choice is not
-/// uniform in a large database.
+/// until the remaining keys fit in one page. All branches with at least a page of keys are equally likely, so the
+/// choice is not uniform in a large database.
 struct RandomKey {
     private static let pageSize = 128
     private static let maximumScans = 1_024
@@ -21,7 +21,8 @@ struct RandomKey {
         return nil
     }
 
-    /// Neighbouring stored keys; none if the database is empty. When the scans run out, the descent stops early.
+    /// Returns a random run of adjacent stored keys, which is empty if the database is empty. The descent stops early
+    /// at the limit on scans.
     private mutating func candidates(using random: inout SplitMix64) throws -> [Key] {
         guard var first = try next(after: nil, prefix: space) else {
             if remainingScans > 0 { return [] }
@@ -35,7 +36,8 @@ struct RandomKey {
                 branches = try self.branches(from: first, depth: depth)
                 depth += 1
             }
-            // A small branch is accepted in proportion to its size, or a few unusual keys would get most of the draws.
+            // Accept a small branch with a probability proportional to its size. Otherwise a few unusual keys would be
+            // chosen most of the time.
             while remainingScans > 0 {
                 first = branches.randomElement(using: &random) ?? first
                 group = try self.group(from: first, depth: depth)
@@ -46,7 +48,7 @@ struct RandomKey {
         return group.keys
     }
 
-    /// One page of the keys that share `depth` bytes with `first`. A shorter key is a branch of its own.
+    /// One page of the keys that share their first `depth` bytes with `first`. A shorter key forms its own branch.
     private mutating func group(from first: Key, depth: Int) throws -> (keys: [Key], isComplete: Bool) {
         guard first.bytes.count >= depth else { return ([first], true) }
         let prefix = Array(first.bytes.prefix(depth))
@@ -54,7 +56,8 @@ struct RandomKey {
         return ([first] + page.keys.prefix { $0.hasPrefix(prefix) }, page.reach?.hasPrefix(prefix) != true)
     }
 
-    /// Among the keys that share `depth` bytes with `first`, the lowest for each value of the next byte.
+    /// Among the keys that share their first `depth` bytes with `first`, the lowest key for each value of the next
+    /// byte.
     private mutating func branches(from first: Key, depth: Int) throws -> [Key] {
         let prefix = Array(first.bytes.prefix(depth))
         var (branches, last) = ([first], first)
@@ -65,7 +68,8 @@ struct RandomKey {
         return branches
     }
 
-    /// A valid key, not below `key`, that skips almost all keys that share `depth + 1` bytes with it.
+    /// A valid key, at least `key`, that sorts after almost all keys that share their first `depth + 1` bytes with
+    /// `key`.
     private static func end(ofBranch key: Key, depth: Int) -> Key {
         guard key.bytes.count > depth else { return key }
         var bytes = Array(key.bytes[...depth])
@@ -76,7 +80,7 @@ struct RandomKey {
         return max(key, (try? Key(validating: bytes + "\u{10FFFF}".utf8)) ?? key)
     }
 
-    /// The next live key, if it has the prefix and scans remain.
+    /// The next live key; `nil` if it lacks the prefix or the limit on scans is reached.
     private mutating func next(after start: Key?, prefix: Bytes) throws -> Key? {
         var (position, limit) = (start, 1)
         while remainingScans > 0 {

@@ -28,7 +28,7 @@ enum ScanCommands {
         var (keys, next) = try nextKeys(options, allowance, context)
         keys = try keys.filter(options.matches)
         guard let type = options.type else { return options.reply(keys.map(Reply.bulk), next: next, context) }
-        // The type is in the value, so this part ends early if the values are large.
+        // Filtering by type reads each value, so stop early if the values are large.
         let batchSize = max(context.limits.readBytes / 4 / max(context.limits.valueBytes, 1), 1)
         var (found, rest) = ([Reply](), keys[...])
         while case let batch = rest.prefix(batchSize), let last = batch.last {
@@ -43,7 +43,8 @@ enum ScanCommands {
         return options.reply(found, next: next, context)
     }
 
-    /// Up to COUNT keys. It reads further pages to get past tombstones, so that a small database takes one call.
+    /// Returns up to COUNT keys. It reads further pages to get past tombstones, so that a small database takes one
+    /// call.
     private static func nextKeys(_ options: ScanOptions, _ allowance: KeyWalk.ReadAllowance, _ context: CommandContext)
         throws -> (keys: [Bytes], next: Bytes?)
     {
@@ -68,7 +69,8 @@ enum ScanCommands {
         return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(space.count))
     }
 
-    /// A corrupt value has no type. An error would keep the iteration from ever getting past it.
+    /// The name of the key's type. A corrupt value returns `nil`, because an error would keep the iteration from ever
+    /// getting past that key.
     private static func typeName(of key: Bytes, _ context: CommandContext) throws -> String? {
         let stored = try context.keyspace.records.get(context.keyspace.storedKey(key, in: context.database))
         try context.budget.spend(Work.copying(stored?.bytes.count ?? 0))

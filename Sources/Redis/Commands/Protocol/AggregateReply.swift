@@ -1,5 +1,5 @@
-/// Builds a reply whose length depends on stored data. For a client, each value is encoded immediately: as a `Reply`,
-/// a short element takes about ten times the memory.
+/// Builds a reply whose length depends on stored data. For a client, each value is encoded immediately, because a short
+/// element takes about ten times as much memory as a `Reply`.
 struct AggregateReply {
     enum Kind {
         case array
@@ -8,7 +8,7 @@ struct AggregateReply {
         case pairs
     }
 
-    /// The length of an empty bulk string.
+    /// The encoded length of an empty bulk string.
     private static let shortestValue = 6
 
     private let kind: Kind
@@ -19,7 +19,7 @@ struct AggregateReply {
     private var values: [Reply] = []
     private var appended = 0
 
-    /// - Parameter count: exactly how many values will follow. An entry of a map and a pair are two each.
+    /// - Parameter count: exactly how many values will follow. A map entry or a pair counts as two values.
     init(_ kind: Kind, count: Int, _ context: CommandContext) throws {
         self.kind = kind
         budget = context.budget

@@ -1,6 +1,6 @@
-/// An error reply. The command changes nothing, and the transaction or script around it continues.
+/// An error reply. The command changes nothing, and the enclosing transaction or script continues.
 package struct CommandError: Error, Hashable, Sendable {
-    /// Starts with the error code.
+    /// The error text, which starts with the error code.
     package let message: String
 
     /// An error with the code `ERR`.
@@ -36,27 +36,27 @@ package struct CommandError: Error, Hashable, Sendable {
     }
 }
 
-/// Ends a whole command, transaction or script with an error reply, and discards all its writes. Scripts cannot
-/// catch it.
+/// Aborts a whole command, transaction or script with an error reply, and discards all its writes. Scripts cannot catch
+/// this error.
 package struct CommandAbort: Error, Hashable, Sendable {
     package let error: CommandError
-    /// Whether the command has exceeded a limit on writes. Those are lower on a full disk.
+    /// Whether the command has exceeded a limit on writes. Those limits are lower on a full disk.
     package private(set) var exceedsWrites = false
 
     package init(_ error: CommandError) { self.error = error }
 
-    /// An error for an oversized argument or value. Redis would accept it, so a client does not expect that only this
-    /// part of its transaction fails.
+    /// An error for an oversized argument or value. It aborts the whole transaction, because Redis would accept the
+    /// value, so a client does not expect only this command to fail.
     package static func tooLarge(_ text: String) -> CommandAbort {
         CommandAbort(CommandError("\(text); nothing was changed"))
     }
 
-    /// - Parameter excess: completes "the command ...".
+    /// - Parameter excess: the text that follows "the command" in the message.
     package static func overLimit(_ excess: String) -> CommandAbort {
         CommandAbort(CommandError("the command \(excess); nothing was changed. Split it into smaller commands"))
     }
 
-    /// - Parameter limit: with its unit.
+    /// - Parameter limit: the exceeded limit, including its unit.
     static func overWriteLimit(_ limit: String) -> CommandAbort {
         var abort = overLimit("writes more than \(limit)")
         abort.exceedsWrites = true

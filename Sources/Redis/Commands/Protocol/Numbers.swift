@@ -4,7 +4,7 @@ extension Bytes {
         appendDecimal(integer)
     }
 
-    /// The shortest text that parses to the same number, as Redis 7.2 prints scores.
+    /// Formats a number as the shortest text that parses back to it, as Redis 7.2 prints scores.
     package init(double: Double) {
         if let whole = Int64(exactly: double), whole.magnitude < 100_000_000_000_000_000 {
             self = whole == 0 && double.sign == .minus ? Array("-0".utf8) : Bytes(integer: whole)
@@ -28,7 +28,7 @@ extension Bytes {
         }
     }
 
-    /// The canonical decimal form only: no plus sign, spaces or leading zeros.
+    /// The bytes parsed as an integer. Only the canonical decimal form is valid: no plus sign, spaces or leading zeros.
     package var asInteger: Int64? {
         let isNegative = first == UInt8(ascii: "-")
         let start = isNegative ? 1 : 0
@@ -43,7 +43,8 @@ extension Bytes {
         return Int64(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
 
-    /// Accepts `inf`, but not NaN or a number that overflows or underflows to zero.
+    /// The bytes parsed as a floating-point number. `inf` is valid, but not NaN or a number that overflows or
+    /// underflows to zero.
     package var asDouble: Double? {
         guard count <= 5_120, !contains(0), let number = Double(text), !number.isNaN else { return nil }
         if number == 0 {
@@ -65,7 +66,7 @@ extension Bytes {
         return number
     }
 
-    /// Invalid UTF-8 is replaced, so this is for messages and names only.
+    /// The bytes decoded as UTF-8. Invalid sequences are replaced, so use this only for messages and names.
     package var text: String { String(decoding: self, as: UTF8.self) }
 
     /// The first 128 bytes in ASCII lower case, for matching command names and options.

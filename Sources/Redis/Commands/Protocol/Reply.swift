@@ -1,4 +1,4 @@
-/// Keys, values and arguments are binary.
+/// A binary string, such as a key, value or argument.
 package typealias Bytes = [UInt8]
 
 package enum ProtocolVersion: UInt8, Sendable {
@@ -9,13 +9,13 @@ package enum ProtocolVersion: UInt8, Sendable {
 /// A reply in RESP3's types. `write(to:as:)` converts it for RESP2 clients.
 package enum Reply: Hashable, Sendable {
     case status(Bytes)
-    /// The text starts with the error code, such as `ERR`.
+    /// An error. Its text starts with the error code, such as `ERR`.
     case error(Bytes)
     case integer(Int64)
     case bulk(Bytes)
-    /// A null bulk string in RESP2.
+    /// A null, which RESP2 encodes as a null bulk string.
     case null
-    /// A null array in RESP2.
+    /// A null, which RESP2 encodes as a null array.
     case nullArray
     case array([Reply])
     /// Alternating keys and values.
@@ -26,10 +26,10 @@ package enum Reply: Hashable, Sendable {
     case double(Double)
     case boolean(Bool)
     case bigNumber(Bytes)
-    /// The format has three bytes, such as `txt`.
+    /// A verbatim string. The format has three bytes, such as `txt`.
     case verbatim(format: Bytes, Bytes)
     case push([Reply])
-    /// A reply in the wire form of the client's protocol version. See `AggregateReply`.
+    /// A reply that is already encoded for the client's protocol version. See `AggregateReply`.
     case encoded(Bytes)
 
     package static let ok = Reply.status(Array("OK".utf8))
@@ -40,7 +40,7 @@ package enum Reply: Hashable, Sendable {
     package static func failure(_ text: String) -> Reply { .error(Array(text.utf8)) }
     package static func optional(_ value: Bytes?) -> Reply { value.map(Reply.bulk) ?? .null }
 
-    /// The number of values including nested ones, and the bytes of their contents.
+    /// The number of values including nested values, and the total bytes of their contents.
     var size: (values: Int, bytes: Int) {
         switch self {
         case .status(let bytes), .error(let bytes), .bulk(let bytes), .bigNumber(let bytes), .verbatim(_, let bytes),
@@ -117,7 +117,7 @@ extension Bytes {
         append(0x0A)
     }
 
-    /// Replaces line breaks, which would let quoted user input forge a reply.
+    /// Appends a one-line reply. Line breaks become spaces, because they would let quoted user input forge a reply.
     fileprivate mutating func appendLine(_ marker: Unicode.Scalar, _ text: Bytes) {
         append(UInt8(ascii: marker))
         for byte in text { append(byte == 0x0D || byte == 0x0A ? 0x20 : byte) }

@@ -1,4 +1,4 @@
-/// SHA-1 (RFC 3174), by which Redis names scripts. Not for security.
+/// SHA-1 (RFC 3174), which Redis uses to identify scripts. Not for security.
 package enum SHA1 {
     private typealias State = (UInt32, UInt32, UInt32, UInt32, UInt32)
 

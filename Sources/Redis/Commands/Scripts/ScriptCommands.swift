@@ -41,7 +41,7 @@ enum ScriptCommands {
         return try run.perform(with: engine(of: context))
     }
 
-    /// Compiles the script of an EVAL, and stores it if that is possible.
+    /// Compiles the script of an EVAL, and stores it if possible.
     private static func define(_ text: Bytes, _ context: CommandContext) throws -> Script {
         let script = try compile(text, context)
         let key = try context.keyspace.scriptKey(script.digest)
@@ -73,8 +73,8 @@ enum ScriptCommands {
         }
     }
 
-    /// The record decides whether a script exists, because the `ScriptEngine`'s cache does not see SCRIPT FLUSH or
-    /// rollbacks. A corrupt record counts as missing, so clients replace it.
+    /// Looks up a script by its digest. The record decides whether a script exists, because the `ScriptEngine`'s cache
+    /// does not see SCRIPT FLUSH or rollbacks. A corrupt record is treated as missing, so that clients replace it.
     private static func stored(_ name: Bytes, _ context: CommandContext) throws -> Script? {
         guard name.count == 40 else { return nil }
         let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }

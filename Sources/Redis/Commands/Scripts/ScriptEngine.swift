@@ -1,6 +1,6 @@
 /// Runs the scripts of one database, one at a time.
 ///
-/// A script that exceeds the interpreter's limits ends with a `CommandAbort`.
+/// A script that exceeds the interpreter's limits is stopped with a `CommandAbort`.
 package protocol ScriptEngine: AnyObject {
     /// The script with this digest, if it is still cached in compiled form.
     func cached(_ digest: Bytes) -> Script?
@@ -8,8 +8,8 @@ package protocol ScriptEngine: AnyObject {
     /// - Throws: `CommandError` if the script has a syntax error.
     func compile(_ script: Script, in context: CommandContext) throws
 
-    /// Compiles the script if necessary, and runs it. An error in the script is returned as the reply, because its
-    /// earlier writes remain. Errors that `ScriptRun.call` throws are rethrown.
+    /// Compiles the script if necessary, and runs it. An error in the script is returned as the reply, because the
+    /// script's earlier writes remain. Errors that `ScriptRun.call` throws are rethrown.
     func run(_ run: ScriptRun) throws -> Reply
 }
 
@@ -21,7 +21,7 @@ package struct ScriptRun {
     package let context: CommandContext
     let isReadOnly: Bool
 
-    /// Runs a command for `redis.call`. Anything that it throws must end the script.
+    /// Runs a command for `redis.call`. Any thrown error must stop the script.
     package func call(_ arguments: [Bytes], version: ProtocolVersion) throws -> Reply {
         guard let command = try? CommandTable.resolve(arguments) else {
             let isKnown = CommandTable.command(named: arguments.first ?? []) != nil

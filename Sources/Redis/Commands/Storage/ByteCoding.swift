@@ -57,14 +57,15 @@ package struct ByteReader {
         throw MalformedBytes()
     }
 
-    /// A number below 2^48, so that sums of counts cannot overflow.
+    /// Reads a number below 2^48, so that sums of counts cannot overflow.
     package mutating func count() throws -> Int {
         let number = try varint()
         guard number < 1 << 48 else { throw MalformedBytes() }
         return Int(number)
     }
 
-    /// The number of items that follow, each of at least one byte. It is safe to allocate that many.
+    /// Reads the number of items that follow. Each item has at least one byte, so the number is checked against the
+    /// remaining input, and it is safe to allocate that many items.
     package mutating func length() throws -> Int {
         let number = try count()
         guard number <= remaining else { throw MalformedBytes() }

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The scans of one group commit. It charges them to the budget, and reads a range of deleted keys only once.
+/// Runs the scans of one group commit. It charges them to the budget, and reads a range of deleted keys only once.
 struct ChargedScans {
     private struct Request: Hashable {
         let prefix: Bytes
@@ -8,7 +8,7 @@ struct ChargedScans {
         let limit: Int
     }
 
-    /// The last key that each scan without a live key examined.
+    /// For each scan that found no live key, the last key that it examined.
     private var emptyPages: [Request: Key] = [:]
 
     /// Like `RecordSource.scan`.
@@ -23,7 +23,7 @@ struct ChargedScans {
             try budget.spend(page.keys.count * Work.read)
             return page
         }
-        // A page that is neither full nor the last has skipped as many deleted keys as it may.
+        // A page that is neither full nor the last has skipped the maximum number of deleted keys.
         try budget.spend((page.keys.count < limit ? KeyScan.maximumEntries(forLimit: limit) : limit) * Work.read)
         if page.keys.isEmpty {
             try budget.keep(Footprint.record + 2 * reach.bytes.count)

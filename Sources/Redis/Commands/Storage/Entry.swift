@@ -7,7 +7,7 @@ package enum ValueType: UInt8, CaseIterable, Sendable {
     case hash = 4
     case stream = 5
 
-    /// As `TYPE` prints it.
+    /// The name that `TYPE` returns.
     package var name: String { "\(self)" }
 }
 
@@ -22,7 +22,7 @@ package enum Envelope {
         case writeSet = 20
     }
 
-    /// No UTF-8 text starts with 0xFF.
+    /// The first bytes of the header. No UTF-8 text starts with 0xFF.
     package static let magic: Bytes = [0xFF] + "kvredis".utf8
     private static let format: UInt8 = 1
 
@@ -52,16 +52,16 @@ package struct Entry: Hashable, Sendable {
     package var type: ValueType
     /// The string itself, or the root nodes of a collection.
     package var payload: Bytes
-    /// Milliseconds since 1970; 0 means never.
+    /// The expiry time in milliseconds since 1970; 0 means never.
     package var expiresAt: UInt64
     /// The number of a collection's elements.
     package var count = 0
-    /// The random ID under which a collection's pages are stored; 0 until it has had any.
+    /// The random ID under which a collection's pages are stored; 0 until the collection gets its first page.
     package var tree: UInt64 = 0
-    /// The number of records under that ID.
+    /// The number of records under the tree ID.
     package var pageCount = 0
-    /// The due time that names the reclaim task for the collection's expiry; 0 if it has none. It cannot be derived
-    /// from `expiresAt`, which a restore shifts slightly.
+    /// The due time of the reclaim task for the collection's expiry, which identifies that task; 0 if there is none. It
+    /// cannot be derived from `expiresAt`, which a restore shifts slightly.
     var expiryTask: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {

@@ -5,7 +5,7 @@ package struct ExpiryEvents {
     private let spaces: [Bytes]
     private let channels: EventClasses
 
-    /// `nil` if these events are off, or the database is being restored.
+    /// Returns `nil` if `expired` events are disabled, or the database is being restored.
     /// - Parameter stored: the root's record.
     package init?(root stored: Bytes?, layout: KeyLayout) {
         guard let root = try? Root(stored: stored.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? stored),
@@ -15,8 +15,8 @@ package struct ExpiryEvents {
         channels = root.eventClasses.channels
     }
 
-    /// `nil` for an internal record, and for a key of a flushed database.
-    /// - Parameter value: the start of the record's value, which contains the full key if the stored key is truncated.
+    /// The event for an expired record; `nil` for an internal record, and for a key of a flushed database.
+    /// - Parameter value: a prefix of the record's value, which contains the full key if the stored key is truncated.
     package func event(for name: Key, value: Bytes) -> Publication? {
         guard let database = spaces.firstIndex(where: name.hasPrefix),
             let key = KeyLayout.unescaped(name.bytes[spaces[database].count...]) ?? (try? Entry.key(in: value))

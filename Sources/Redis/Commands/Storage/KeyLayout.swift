@@ -1,16 +1,17 @@
 import KVProtocols
 
-/// The names of a database's records. They share a hash tag, and therefore a partition. This format is permanent;
+/// The keys of a database's records. They share a hash tag, and therefore a partition. This format is permanent;
 /// docs/maintainers/redis-internals.md specifies it.
 package struct KeyLayout: Hashable, Sendable {
-    /// With the longest database name and space, a stored key stays within `Key.maximumLength`.
+    /// The maximum length of an escaped Redis key. Even with the longest database name and space, the stored key then
+    /// stays within `Key.maximumLength`.
     private static let maximumEscapedLength = 400
     private static let truncationMarker = Array("%#".utf8)
 
-    /// `{NAME}`.
+    /// The prefix of all the database's keys: `{NAME}`.
     package let prefix: Bytes
 
-    /// `nil` unless the name has 1 to 32 of the characters `a-z0-9_-`.
+    /// Returns `nil` unless the name has 1 to 32 of the characters `a-z0-9_-`.
     package init?(database name: String) {
         let isAllowed: (UInt8) -> Bool = { $0 &- 0x61 < 26 || $0 &- 0x30 < 10 || $0 == 0x5F || $0 == 0x2D }
         guard (1...32).contains(name.utf8.count), name.utf8.allSatisfy(isAllowed) else { return nil }
@@ -19,7 +20,8 @@ package struct KeyLayout: Hashable, Sendable {
 
     package var root: Key { key("!root") }
 
-    /// The prefix of the keys in a space. Spaces below 16 are the initial ones; later ones are random.
+    /// The prefix of the keys in a space, which holds one numbered database. The initial spaces are 0 to 15, and later
+    /// spaces have random IDs.
     package func space(_ space: UInt64) -> Bytes {
         prefix + "\(String(space, radix: space < 16 ? 10 : 16))/".utf8
     }
@@ -33,7 +35,7 @@ package struct KeyLayout: Hashable, Sendable {
 
     package func scripts(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
 
-    /// The deduplication record of a sender. Parts 1 and higher are its continuations.
+    /// The key of a sender's deduplication record. Parts 1 and higher are the record's continuations.
     package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
     package var deduplicationRecords: Bytes { prefix + "!d/".utf8 }
@@ -74,8 +76,8 @@ package struct KeyLayout: Hashable, Sendable {
         return (Key(unchecked: bytes[..<cut] + truncationMarker + SHA256.hexadecimal(key).utf8), true)
     }
 
-    /// The Redis key for the part of a stored key after its space; `nil` if it was truncated or is not escaped
-    /// correctly.
+    /// Decodes the part of a stored key after its space into the Redis key. Returns `nil` if the key was truncated or
+    /// is not escaped correctly.
     package static func unescaped(_ stored: ArraySlice<UInt8>) -> Bytes? {
         guard stored.contains(UInt8(ascii: "%")) else { return Array(stored) }
         var (key, rest) = (Bytes(), stored)

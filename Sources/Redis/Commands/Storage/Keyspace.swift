@@ -7,11 +7,12 @@ package final class Keyspace {
     package let layout: KeyLayout
     /// The source of IDs, stamps and random replies.
     package var random: SplitMix64
-    /// Marks the pages that this group commit writes.
+    /// The stamp of the pages that this group commit writes.
     package let stamp: UInt64
     /// The cluster level, which decides the formats that may be written.
     package var level: Int = ClusterLevel.newest
-    /// For a full disk, which accepts only deletes: each request must end with `UnrecordedGarbage(replacingTasksOf:)`.
+    /// Whether this group commit runs for a full disk, which accepts only deletes. Each request must then finish with
+    /// `UnrecordedGarbage(replacingTasksOf:)`.
     package var reclaimsImmediately = false
     /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
     package var storesTasksOnFullDisk = false
@@ -22,13 +23,13 @@ package final class Keyspace {
     package var pendingWriteSet: UInt64?
     /// The trees that become garbage if this group commit succeeds.
     package var unrecordedGarbage = UnrecordedGarbage()
-    /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
+    /// The earliest due time of the reclaim tasks that were written, in milliseconds since 1970.
     package private(set) var earliestTask: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     /// The root's record before this group commit, once `loadRoot` has read it.
     package private(set) var initialRoot: Bytes?
-    /// Without subscribers, keyspace events are not collected.
+    /// Whether any client may be subscribed. If not, keyspace events are not collected.
     package var hasSubscribers: Bool = false
     package var outbox: Outbox = Outbox()
     /// The scripts that were used, and would expire too soon.
@@ -47,7 +48,7 @@ package final class Keyspace {
 
     var budget: RequestBudget { records.budget }
 
-    /// An ID for a tree, space or script generation. It is random, because a restore would roll a counter back.
+    /// A new ID for a tree, space or script generation. It is random, because a restore would roll a counter back.
     package func newID() -> UInt64 { random.next() | 1 << 63 }
 
     // MARK: Entries
@@ -59,7 +60,7 @@ package final class Keyspace {
         do { return try Entry(stored: stored) } catch { throw CommandError.corrupt(key) }
     }
 
-    /// Also works for a corrupt value.
+    /// Whether the key exists. Also works for a corrupt value.
     package func contains(_ key: Bytes, in database: Int) throws -> Bool {
         try records.get(storedKey(key, in: database)) != nil
     }
@@ -94,7 +95,7 @@ package final class Keyspace {
         storedCollections.append((database, key, type))
     }
 
-    /// Returns whether the key existed. O(1): pages are reclaimed in the background.
+    /// Deletes the key, and returns whether it existed. This takes O(1), because pages are reclaimed in the background.
     @discardableResult
     package func delete(_ key: Bytes, in database: Int) throws -> Bool {
         let name: Key = try storedKey(key, in: database)
@@ -116,7 +117,8 @@ package final class Keyspace {
         try records.prefetch(try keys.map { try storedKey($0, in: database) })
     }
 
-    /// Call this before building a string or element, so that a huge length allocates nothing.
+    /// Throws if `length` exceeds the limit on values. Call this before building a string or element, so that a huge
+    /// length allocates nothing.
     package func checkLength(_ length: Int) throws {
         guard length > records.limits.valueBytes else { return }
         let text =
@@ -131,8 +133,9 @@ package final class Keyspace {
     package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try name(of: key, in: database).key }
 
     /// The next keys of a database in stored order, from at most about `limit` records.
-    /// - Parameter prefix: skips most keys that do not start with it. The caller must still filter.
-    /// - Returns: `reach` continues the scan, and is `nil` at the end. It stays valid across FLUSHDB and SWAPDB.
+    /// - Parameter prefix: most keys without this prefix are skipped. The caller must still filter.
+    /// - Returns: the keys, and in `reach` the position at which to continue, or `nil` at the end. The position stays
+    ///   valid across FLUSHDB and SWAPDB.
     package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
         keys: [Bytes], reach: Bytes?
     ) {
@@ -154,7 +157,8 @@ package final class Keyspace {
         return (keys, reach.map { Array($0.bytes.dropFirst(space.count)) })
     }
 
-    /// The Redis key of a record. A record written over HTTP may have a name that no Redis key maps to.
+    /// The Redis key of a record, or `nil` if there is none: a record written over HTTP may have a key that no Redis
+    /// key maps to.
     func key(at name: Key, in space: Bytes) throws -> Bytes? {
         let key =
             try KeyLayout.unescaped(name.bytes[space.count...])
@@ -173,7 +177,7 @@ package final class Keyspace {
 
     // MARK: Keyspace events
 
-    /// Call after the write that the event reports.
+    /// Emits a keyspace event. Call this after the write that the event reports.
     func notify(_ eventClass: EventClasses, _ name: String, _ key: Bytes, in database: Int) {
         guard reports(eventClass) else { return }
         budget.spendOutsideRequest(Work.value)
@@ -209,7 +213,8 @@ package final class Keyspace {
         try schedule(ReclaimTask(.tree, id: entry.tree, owner: name.bytes))
     }
 
-    /// The store deletes an expired head without running a command, so a task has to wait for that moment.
+    /// Updates the reclaim task that is due when the collection expires. The task is needed because the store deletes
+    /// an expired head without running a command.
     private func moveExpiryTask(of name: Key, from old: Entry?, to new: Entry?) throws {
         let task: (Entry?) -> ReclaimTask? = { entry in
             guard let entry, entry.pageCount > 0, entry.expiryTask != 0 else { return nil }
@@ -227,7 +232,8 @@ package final class Keyspace {
         if reclaimsImmediately, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
     }
 
-    /// The due tasks for trees that were scheduled on a full disk since the last call, even if they were rolled back.
+    /// Returns the due reclaim tasks for trees that were scheduled on a full disk since the last call, including tasks
+    /// that were rolled back.
     func takeNewTreeTasks() -> [ReclaimTask] {
         defer { newTreeTasks = [] }
         return newTreeTasks
@@ -235,7 +241,8 @@ package final class Keyspace {
 
     // MARK: The root
 
-    /// Call before any write. Returns the version of the root if it is a `WriteSetMarker`.
+    /// Reads the root into `initialRoot`, and must be called before any write. Returns the root's version if the root
+    /// is a `WriteSetMarker`.
     package func loadRoot() throws -> Version? {
         initialRoot = try records.get(layout.root)?.bytes
         return initialRoot.flatMap(WriteSetMarker.init(stored:)) == nil ? nil : try records.version(of: layout.root)
@@ -255,7 +262,7 @@ package final class Keyspace {
         try save(root)
     }
 
-    /// The record of a script.
+    /// The key of a script's record.
     /// - Parameter digest: 40 lower-case hexadecimal digits.
     package func scriptKey(_ digest: Bytes) throws -> Key {
         Key(unchecked: layout.scripts(generation: try root().scriptGeneration) + digest)
@@ -270,13 +277,14 @@ package final class Keyspace {
 
     func setEventClasses(_ classes: EventClasses) throws {
         var root: Root = try root()
-        // Applications set the classes at every startup, and a new root wakes all blocked clients.
+        // Skip an unchanged value: applications set the classes at every startup, and writing the root wakes all
+        // blocked clients.
         guard root.eventClasses != classes else { return }
         root.eventClasses = classes
         try save(root)
     }
 
-    /// Must follow a rollback, which may have undone a change to the root.
+    /// Discards the cached root. Must be called after a rollback, which may have undone a change to the root.
     package func forgetRoot() { cachedRoot = nil }
 
     func root() throws -> Root {

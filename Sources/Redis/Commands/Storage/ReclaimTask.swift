@@ -13,7 +13,7 @@ struct ReclaimTask: Hashable {
 
     var kind: Kind
     var id: UInt64
-    /// Milliseconds since 1970.
+    /// When the task is due, in milliseconds since 1970.
     var due: UInt64 = 0
     /// The stored key of a tree's head.
     var owner: Bytes = []

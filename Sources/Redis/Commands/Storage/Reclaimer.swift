@@ -1,20 +1,20 @@
 import KVProtocols
 
-/// Deletes the records that reclaim tasks name, in bounded steps. Its position only saves time: a new `Reclaimer` finds
-/// the same garbage, except for `UnrecordedGarbage`.
+/// Deletes the records that reclaim tasks refer to, in bounded steps. Its position is only an optimization: a new
+/// `Reclaimer` finds the same garbage, except for `UnrecordedGarbage`.
 package struct Reclaimer {
     private static let stepRecords = 500
     private static let stepBytes = 2 << 20
     private static let stepScans = 40
 
-    /// The tasks up to this key were finished, or are deleted.
+    /// The key up to which tasks are finished or deleted.
     private var lastTask: Key?
     /// The task in progress, and the key up to which its records are deleted.
     private var progress: (task: Key, reach: Key)?
 
     package var unrecorded = UnrecordedGarbage()
 
-    /// When the next task may be due, in milliseconds since 1970, after a step that has left no work.
+    /// When the next task may be due, in milliseconds since 1970. It is valid after a step that left no work.
     package private(set) var nextDue: UInt64?
 
     package init() {}
@@ -22,10 +22,11 @@ package struct Reclaimer {
     /// Whether the next step begins with the first task.
     package var isAtStart: Bool { lastTask == nil }
 
-    /// Returns whether more work is due. If the writes are not committed, discard this value too.
+    /// Runs one step, and returns whether more work is due. If the step's writes are not committed, discard this
+    /// `Reclaimer` too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
         guard try !keyspace.isBeingRestored() else {
-            // A restore may write a task before its owner, and may put former garbage back in use.
+            // A restore may write a task before the task's owner, and may put former garbage back in use.
             self = Reclaimer()
             return false
         }
@@ -76,10 +77,10 @@ package struct Reclaimer {
         records.namedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
     }
 
-    /// Returns whether the pass can move on to the next task.
+    /// Processes the task at `key`. Returns whether the pass can move on to the next task.
     private mutating func work(on key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
-        // A record that is not a task may be a user's, or of a later format.
+        // A record that is not a task may be user data, or have a later format.
         guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
         switch try classify(task, in: keyspace) {
         case .obsolete: break
@@ -93,7 +94,7 @@ package struct Reclaimer {
         return true
     }
 
-    /// Deletes the next of a task's records. Returns whether none remains.
+    /// Deletes the next batch of a task's records. Returns true if no records remain.
     private mutating func deleteRecords(of task: ReclaimTask, at key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
         let after = progress?.task == key ? progress?.reach : nil
@@ -116,7 +117,8 @@ package struct Reclaimer {
         case early(until: UInt64)
     }
 
-    /// A restore can bring back the owner of a task's records, or shift its expiry.
+    /// Checks whether a task's records are really garbage. A restore can bring back their owner, or shift the owner's
+    /// expiry.
     private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
         case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage

@@ -1,15 +1,15 @@
 import KVProtocols
 
-/// The leader's replica of the partition. It may be stale, so nothing read from it is trusted until a transaction has
-/// compared it. Errors pass through the interpreter unchanged.
+/// The leader's replica of the partition. The replica may be stale, so a record read from it is not trusted until a
+/// transaction has compared the record. Errors pass through the interpreter unchanged.
 package protocol RecordSource: AnyObject {
-    /// The records of the first keys: at least one, and all unless they are large. Tombstones and expired records
-    /// may be included.
+    /// Reads the records for a prefix of `keys`: at least one, and all unless the records are large. Tombstones and
+    /// expired records may be included.
     func read(_ keys: [Key]) throws -> [Record?]
     /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
     /// end. A page may be empty although more keys follow.
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
-    /// Called at intervals, before the group commit's work reaches `total`. Throwing interrupts it.
+    /// Called periodically, before the group commit's work reaches `total`. Throwing interrupts the group commit.
     func willWork(total: Int) throws
 }
 
@@ -21,7 +21,7 @@ extension RecordSource {
 package final class RecordSet {
     package struct Value: Hashable, Sendable {
         package var bytes: Bytes
-        /// Milliseconds since 1970; 0 means never.
+        /// The expiry time in milliseconds since 1970; 0 means never.
         package var expiresAt: UInt64
 
         package init(_ bytes: Bytes, expiresAt: UInt64 = 0) {
@@ -35,7 +35,7 @@ package final class RecordSet {
     /// A record on which the replies and writes depend, as it was read.
     package struct Comparison: Hashable, Sendable {
         package let key: Key
-        /// `nil` for an absent record.
+        /// The version that was read; `nil` for an absent record.
         package let version: Version?
         let expiresAt: UInt64
 
@@ -60,16 +60,16 @@ package final class RecordSet {
         var stores = 0
     }
 
-    /// Milliseconds since 1970.
+    /// The group commit's time, in milliseconds since 1970.
     package let now: UInt64
     package var limits: CommandLimits
     package let budget: RequestBudget
-    /// Names records that the source vouches for, so that they are not compared.
+    /// Returns true for records that the source guarantees to be current, which are therefore not compared.
     package var isComparisonExempt: ((Key) -> Bool)?
     private let source: any RecordSource
     private var scans: ChargedScans = ChargedScans()
     private var indices: [Key: Int] = [:]
-    /// In order of first use, so that seeded runs are reproducible.
+    /// The key of each slot, in order of first use, so that seeded runs are reproducible.
     private var keys: [Key] = []
     private var slots: [Slot] = []
     private var undo: [(index: Int, value: Value?, wasWritten: Bool)] = []
@@ -78,7 +78,7 @@ package final class RecordSet {
     private var replacedBytes = 0
     private var usage = Usage()
     private var baseline = Usage()
-    /// Keys that were written without being read, and so have no version.
+    /// The indices of the slots that were written without being read, and so have no version.
     private var unread: Set<Int> = []
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
@@ -97,8 +97,8 @@ package final class RecordSet {
         return slots[index].value
     }
 
-    /// Reads a record that another record vouches for, such as a page whose stamp is in its parent. It is compared only
-    /// if `isExpected` rejects it; the result is then `nil`.
+    /// Reads a record that another record validates, such as a page whose stamp is in its parent. The record is
+    /// compared only if `isExpected` rejects it, and the result is then `nil`.
     package func get(_ key: Key, isExpected: (Bytes) -> Bool) throws -> Bytes? {
         let index = try load(key)
         if let bytes = slots[index].value?.bytes, isExpected(bytes) { return bytes }
@@ -116,8 +116,8 @@ package final class RecordSet {
         return slots[index].version
     }
 
-    /// Loads records in few requests to the source, which is faster than one request each.
-    /// - Parameter bytes: stops once this much has been loaded.
+    /// Loads records from the source in batches, which is faster than one request per record.
+    /// - Parameter bytes: loading stops after this many bytes.
     package func prefetch(_ wanted: [Key], upTo bytes: Int = .max) throws {
         try budget.spend(wanted.count * Work.lookup)
         var missing = wanted.filter { indices[$0] == nil }[...]
@@ -132,14 +132,14 @@ package final class RecordSet {
     /// Whether this group commit has written or deleted the record.
     package func isWritten(_ key: Key) -> Bool { indices[key].map { slots[$0].isWritten } ?? false }
 
-    /// `nil` unless this group commit has stored a value.
+    /// The value that this group commit has written for the key; `nil` if there is none or the record was deleted.
     package func writtenValue(of key: Key) -> Value? {
         indices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
     }
 
-    /// Compares a record that has expired but is still stored, so that the store reports its expiry before it is
-    /// overwritten. Use it only for a key that is about to be written, so that the limit on writes also bounds these
-    /// comparisons.
+    /// Compares a record that has expired but is still stored, so that the store reports the expiry before the record
+    /// is overwritten. Use this only for a key that is about to be written, so that the limit on writes also bounds
+    /// these comparisons.
     func compareIfExpired(_ key: Key) throws {
         let index: Int = try load(key)
         guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten,
@@ -218,7 +218,7 @@ package final class RecordSet {
 
     /// Writes a record, or deletes it with `nil`. The record is compared only if it was read first.
     package func put(_ key: Key, _ value: Value?) throws {
-        // A restore writes records over HTTP, so each must be within that limit with its header.
+        // A restore writes records over HTTP, so each record, including its header, must be within the value limit.
         if let length = value?.bytes.count, length > max(limits.valueBytes, 64 << 10) {
             throw CommandAbort.tooLarge(
                 "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_redis_value_bytes)"
@@ -250,7 +250,8 @@ package final class RecordSet {
         }
     }
 
-    /// A value that nothing depends on can be read again after a rollback, so overwriting it needs no memory for both.
+    /// Evicts a long value that was neither compared nor written, so that overwriting it does not keep the old and the
+    /// new value in memory. The old value can be read again after a rollback.
     private func forgetLongValue(at index: Int) throws {
         let slot: Slot = slots[index]
         guard !slot.isWritten, !slot.isCompared, let length = slot.value?.bytes.count, length > 16 << 10 else { return }
@@ -296,12 +297,12 @@ package final class RecordSet {
     /// Whether anything was written since `beginUnit`.
     package var hasUnitWritten: Bool { !undo.isEmpty }
 
-    /// Whether those writes include more than deletes and the exempt values.
+    /// Whether the writes since `beginUnit` include anything but deletes and the values that `isExempt` accepts.
     package func hasUnitStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
         undo.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
     }
 
-    /// The number of values put since `beginUnit`, including those that were rolled back.
+    /// The number of values stored since `beginUnit`, including values that were rolled back.
     var unitStores: Int { usage.stores - baseline.stores }
 
     /// How many more records may be written before the next `beginUnit`.
@@ -314,7 +315,8 @@ package final class RecordSet {
         command = min(command, position)
     }
 
-    /// A loop that rewrites one record would otherwise keep every intermediate value.
+    /// Keeps only the oldest undo entry of each record, separately before and after the command's savepoint. A loop
+    /// that rewrites one record would otherwise keep every intermediate value.
     private func compactUndo() throws {
         try budget.spend(undo.count * Work.step)
         var seen: Set<Int> = []
@@ -326,7 +328,7 @@ package final class RecordSet {
 
     // MARK: Results
 
-    /// The number of records that the transaction names, at most.
+    /// An upper bound on the number of records that the transaction compares or writes.
     package var namedRecords: Int { usage.compared + usage.written }
     package var writtenRecords: Int { usage.written }
     package var writtenBytes: Int { usage.writtenBytes }

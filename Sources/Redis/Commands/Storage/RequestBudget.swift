@@ -30,6 +30,7 @@ package final class RequestBudget {
 
     // MARK: Work
 
+    /// Charges work.
     /// - Parameter units: see `Work`.
     /// - Throws: `CommandAbort` beyond the limit, or the source's interruption.
     @inline(__always)
@@ -38,7 +39,8 @@ package final class RequestBudget {
         if work > nextCheck { try check() }
     }
 
-    /// For work that the client did not request. It shortens the group commit, but cannot make the request fail.
+    /// Charges work that the client did not request. It counts towards the group commit's total, but cannot make the
+    /// request fail.
     func spendOutsideRequest(_ units: Int) {
         work += units
         workBeforeRequest += units
@@ -70,7 +72,7 @@ package final class RequestBudget {
         try hold(0)
     }
 
-    /// Releases the memory that `body` held, once it has ended.
+    /// Runs `body`, and then releases the memory that it charged with `hold`.
     func releasing<Result>(_ body: () throws -> Result) rethrows -> Result {
         let before = heldBytes
         defer { heldBytes = before }
@@ -79,6 +81,7 @@ package final class RequestBudget {
 
     // MARK: Sorting
 
+    /// Sorts the elements, and charges the work and memory.
     /// - Parameter length: the number of bytes that a comparison may examine.
     func sorted<Element>(
         _ elements: some Collection<Element>, length: (Element) -> Int, by precedes: (Element, Element) -> Bool
@@ -106,11 +109,11 @@ enum Work {
     static let scan = 100_000
 
     static func copying(_ bytes: Int) -> Int { bytes / 8 }
-    /// A reply is copied several times, into memory that has to be mapped first.
+    /// Sending a reply, which copies it several times into memory that has to be mapped first.
     static func sending(_ bytes: Int) -> Int { 2 * bytes }
-    /// For a loop that handles each byte separately.
+    /// Running a loop that handles each byte separately.
     static func examining(_ bytes: Int) -> Int { 2 * bytes }
-    /// For comparing one element of a pattern, which takes several branches.
+    /// Matching a pattern. Each step compares one of its elements, which takes several branches.
     static func matching(_ steps: Int) -> Int { 10 * steps }
     static func digesting(_ bytes: Int) -> Int { 8 * bytes }
 }
@@ -119,7 +122,7 @@ enum Work {
 enum Footprint {
     /// The header of an array, and the allocator's overhead.
     static let array = 48
-    /// The references to an element on its way into a reply.
+    /// The references that hold an element while it is collected into a reply.
     static let slots = 48
     /// The key and the bookkeeping of a record or page.
     static let record = 256

@@ -1,12 +1,12 @@
-/// Takes the place of the root while a restore writes a database's records. Every group commit and reclaim step
-/// compares the root, so none that started earlier can succeed afterwards.
+/// Replaces the root while a restore writes a database's records. Every group commit and reclaim step compares the
+/// root, so one that started before the marker was written cannot succeed afterwards.
 package struct RestoreMarker: Hashable, Sendable {
-    /// A root with no numbered databases, which older releases reject as corrupt.
+    /// The header of a root with no numbered databases, which older releases reject as corrupt.
     private static let header: Bytes = Envelope.header(.root) + [0]
 
-    /// Equal for restores that can resume each other.
+    /// The restore's ID. Runs with the same ID can resume each other.
     package let job: UInt64
-    /// Random for each run of the command.
+    /// A random ID for each run of the restore command.
     package let run: UInt64
 
     package init(job: UInt64, run: UInt64) {

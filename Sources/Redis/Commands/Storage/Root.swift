@@ -1,14 +1,15 @@
 /// The record that maps the numbered databases to spaces, so that FLUSHDB and SWAPDB are one write.
 struct Root: Hashable {
     var spaces = (0..<UInt64(CommandLimits.databases)).map { $0 }
-    /// Changed by SCRIPT FLUSH.
+    /// The generation in the keys of scripts. SCRIPT FLUSH changes it.
     var scriptGeneration: UInt64 = 0
-    /// Stored only if it is not empty, which needs `ClusterLevel.keyspaceNotifications`.
+    /// The `notify-keyspace-events` setting. It is stored only if it is not empty, which needs
+    /// `ClusterLevel.keyspaceNotifications`.
     var eventClasses: EventClasses = []
 
     init() {}
 
-    /// - Parameter stored: `nil` until the first change.
+    /// - Parameter stored: the root's record, which is `nil` until the root first changes.
     init(stored: Bytes?) throws {
         guard let stored else { return }
         var reader = try Envelope.open(stored, as: .root)

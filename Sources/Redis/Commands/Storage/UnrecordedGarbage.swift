@@ -1,18 +1,18 @@
 import KVProtocols
 
-/// The trees of collections that were deleted on a full disk, which has no space for their reclaim tasks. Only the
-/// leader's memory has them until the `Reclaimer` can write the tasks.
+/// The trees of collections that were deleted on a full disk, which has no space for their reclaim tasks. The list
+/// exists only in the leader's memory until the `Reclaimer` can write the tasks.
 package struct UnrecordedGarbage {
     private static let pageSize = 1_000
-    /// Keeps a request within its budget, however many tombstones or trees there are.
+    /// The limit on scans, which keeps a request within its budget, however many tombstones or trees there are.
     private static let maximumScans = 1_000
 
     var tasks: [ReclaimTask] = []
 
     package init() {}
 
-    /// Removes the reclaim tasks that the current request has written for trees. It deletes as many of their pages as
-    /// the request may still write, and remembers the trees that have more.
+    /// Removes the reclaim tasks that the current request has written for trees. It deletes as many of the trees' pages
+    /// as the request's write limit allows, and remembers the trees that have pages left.
     package init(replacingTasksOf keyspace: Keyspace) throws {
         let (records, layout) = (keyspace.records, keyspace.layout)
         var remainingScans = Self.maximumScans
@@ -29,7 +29,7 @@ package struct UnrecordedGarbage {
 
     package mutating func add(_ other: UnrecordedGarbage) { tasks += other.tasks }
 
-    /// Returns whether none remains.
+    /// Deletes records under the prefix, within the limits on scans and writes. Returns true if no records remain.
     private static func deleteRecords(under prefix: Bytes, in records: RecordSet, scans: inout Int) throws -> Bool {
         var after: Key?
         while scans > 0, records.remainingWrites > 0 {

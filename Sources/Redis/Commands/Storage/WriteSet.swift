@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// Writes that do not fit into one transaction. They are divided into steps, which are stored as parts under `!w/`
-/// until each is applied by a transaction of its own.
+/// Writes that do not fit into one transaction. They are divided into steps. Each step is stored as parts under `!w/`
+/// until its own transaction applies it.
 package struct WriteSet {
     package typealias Write = (key: Key, value: RecordSet.Value?)
 
     /// A part that cannot be read or decoded.
     package struct CorruptPart: Error {
         package let key: Key
-        /// `nil` if it is absent.
+        /// The version of the part's record; `nil` if the record is absent.
         package let version: Version?
     }
 
@@ -25,8 +25,8 @@ package struct WriteSet {
     private var first: Int = 0
     private var steps: [Step] = []
 
-    /// Deletes come first, because a full disk accepts them and they free space for the rest.
-    /// - Parameters: the limits of a step, which a single write may exceed.
+    /// Divides the writes into steps. Deletes come first, because a full disk accepts them and they free space for the
+    /// rest. `records` and `bytes` are the limits of a step, which a single write may exceed.
     package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
         self.id = id
         self.layout = layout
@@ -43,7 +43,7 @@ package struct WriteSet {
         }
     }
 
-    /// Reads the steps that a marker names. A part never changes, so any copy of it is current.
+    /// Reads the remaining steps of a marker. A part never changes, so any copy of a part is current.
     /// - Throws: `CorruptPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         id = marker.id
@@ -63,11 +63,11 @@ package struct WriteSet {
 
     package func writes(of step: Int) -> [Write] { steps[step - first].writes }
 
-    /// The keys of a step that was read or staged.
+    /// The keys of the parts of a step that was read or staged.
     package func partKeys(of step: Int) -> [Key] { (0..<steps[step - first].parts).map { key(step, $0) } }
 
-    /// The records that store a step.
-    /// - Parameter partBytes: the length of the longest record; at least 4 KiB.
+    /// Encodes a step, and returns the records of its parts.
+    /// - Parameter partBytes: the maximum length of a record; at least 4 KiB.
     package mutating func stage(step: Int, partBytes: Int) -> [Write] {
         var bytes: Bytes = []
         for (key, value) in writes(of: step) {

@@ -1,15 +1,16 @@
-/// Takes the place of the root while a `WriteSet` is staged or applied. Every transaction of an executor compares the
-/// root, so no other one can succeed in between.
+/// Replaces the root while a `WriteSet` is staged or applied. Every transaction of an executor compares the root, so no
+/// unrelated transaction can succeed in between.
 package struct WriteSetMarker: Hashable, Sendable {
-    /// A root with one numbered database, which older releases reject as corrupt.
+    /// The header of a root with one numbered database, which older releases reject as corrupt.
     private static let header: Bytes = Envelope.header(.root) + [1]
 
     package let id: UInt64
-    /// The committed steps, from the first that is not yet applied. It is empty while they are staged.
+    /// The committed steps, starting at the first that is not yet applied. The range is empty during staging.
     package private(set) var steps: Range<Int>
-    /// The record that replaces the marker at the end, if any.
+    /// The root's record, if any, which replaces the marker at the end.
     package var root: Bytes?
-    /// By step, a bit for each write that a later command has superseded, or no bytes if the step was applied early.
+    /// For each step with exceptions, a bitmap of the writes that later commands have superseded. An empty bitmap means
+    /// that the step was applied out of order.
     private var exceptions: [Int: Bytes] = [:]
 
     package init(id: UInt64, steps: Range<Int> = 0..<0, root: Bytes?) {
@@ -45,7 +46,7 @@ package struct WriteSetMarker: Hashable, Sendable {
         return bytes + (root ?? [])
     }
 
-    /// The root that commands see while the marker stays.
+    /// The root that commands see while the marker is stored.
     package var visibleRoot: Bytes { root ?? Root().stored }
 
     package var remainingSteps: some Collection<Int> { steps.lazy.filter { exceptions[$0]?.isEmpty != true } }
@@ -56,7 +57,7 @@ package struct WriteSetMarker: Hashable, Sendable {
         return !bits.isEmpty && (index / 8 >= bits.count || bits[index / 8] & (1 << (index % 8)) == 0)
     }
 
-    /// Drops a pending write. Store the marker in the transaction that writes or deletes its key.
+    /// Drops a pending write. Store the marker in the transaction that writes or deletes that write's key.
     package mutating func supersede(write index: Int, of step: Int) {
         var bits: Bytes = exceptions[step] ?? []
         bits += repeatElement(0, count: max(index / 8 + 1 - bits.count, 0))
@@ -64,7 +65,7 @@ package struct WriteSetMarker: Hashable, Sendable {
         exceptions[step] = bits
     }
 
-    /// No two steps have a key in common, so they can be applied in any order.
+    /// Marks a step as applied. No two steps have a key in common, so they can be applied in any order.
     package mutating func noteApplied(_ step: Int) {
         exceptions[step] = []
         while let first = steps.first, exceptions[first]?.isEmpty == true {

@@ -3,7 +3,7 @@ struct BigNatural {
     /// The exponent of the largest power of ten in a word.
     private static let wordDigits = 19
 
-    /// Least significant first. The last word is not zero.
+    /// The base-2^64 digits, least significant first. The last word is not zero.
     private var words: [UInt64]
 
     init(_ number: UInt64) { words = number == 0 ? [] : [number] }
@@ -27,7 +27,8 @@ struct BigNatural {
         for rest in stride(from: power, to: 0, by: -Self.wordDigits) { multiply(by: Self.powerOfTen(upTo: rest)) }
     }
 
-    /// Sets the lowest bit if there is a remainder, so that later rounding does not mistake the quotient for a tie.
+    /// Divides by 10^`power`, and sets the lowest bit if there is a remainder, so that later rounding does not mistake
+    /// the quotient for a tie.
     mutating func divideMarkingRemainder(byPowerOfTen power: Int) {
         var remainders: UInt64 = 0
         for rest in stride(from: power, to: 0, by: -Self.wordDigits) {
@@ -52,7 +53,7 @@ struct BigNatural {
         words.insert(contentsOf: repeatElement(0, count: bits / 64), at: 0)
     }
 
-    /// Rounds to the nearest integer; ties go to even.
+    /// Shifts right, and rounds to the nearest integer with ties to even.
     /// - Parameter bits: at least 1.
     mutating func shiftRightRounding(_ bits: Int) {
         let dropped = min((bits - 1) / 64, words.count)
@@ -63,7 +64,7 @@ struct BigNatural {
         if hasHalf, hasLowWords || hasLowBits || lowWord & 1 == 1 { multiply(by: 1, adding: 1) }
     }
 
-    /// In ASCII, padded with leading zeros.
+    /// The decimal digits in ASCII, padded with leading zeros to `length`.
     func decimalDigits(atLeast length: Int) -> Bytes {
         var (rest, digits) = (self, Bytes())
         while !rest.isZero || digits.count < length {

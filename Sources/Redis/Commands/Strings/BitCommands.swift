@@ -58,7 +58,7 @@ enum BitCommands {
             let found = (bit == 1 ? value[index] : ~value[index]) & mask(of: bits, at: index)
             if found != 0 { return .count(8 * index + found.leadingZeroBitCount) }
         }
-        // Without an explicit end, the string counts as padded with zeros.
+        // Without an explicit end, the string is treated as padded with zeros.
         return .count(bit == 0 && end == nil && !bits.isEmpty ? bits.upperBound : -1)
     }
 
@@ -96,7 +96,8 @@ enum BitCommands {
 
     // MARK: Offsets and ranges
 
-    /// - Parameter unit: the number of bits that the argument counts.
+    /// Parses an offset, and returns it in bits.
+    /// - Parameter unit: the size of the argument's unit in bits.
     static func offset(_ argument: Bytes, unit: Int = 1) throws -> Int {
         guard let count = argument.asInteger, (0...Int64(UInt32.max) / Int64(unit)).contains(count) else {
             throw CommandError("bit offset is not an integer or out of range")
@@ -109,7 +110,7 @@ enum BitCommands {
         return (offset / 8, 0x80 >> UInt8(offset % 8))
     }
 
-    /// The number of bits that an index counts.
+    /// Parses the BYTE or BIT option, and returns the size of that unit in bits.
     private static func unit(_ argument: Bytes?) throws -> Int {
         switch argument?.keyword {
         case nil, "byte": 8

@@ -11,7 +11,7 @@ struct BitField {
 
     /// - Parameters:
     ///   - type: such as `i16` or `u8`.
-    ///   - position: in bits, or after `#` in fields of this width.
+    ///   - position: the offset in bits, or after `#`, in multiples of the field's width.
     init(type: Bytes, position: Bytes) throws {
         isSigned = type.first == UInt8(ascii: "i")
         guard isSigned || type.first == UInt8(ascii: "u"), let width = Array(type.dropFirst()).asInteger,
@@ -26,15 +26,15 @@ struct BitField {
             ? try BitCommands.offset(Array(position.dropFirst()), unit: self.width) : try BitCommands.offset(position)
     }
 
-    /// The indexes of the bytes that it touches, at most nine.
+    /// The indices of the bytes that the field occupies, at most nine.
     var bytes: Range<Int> { offset / 8..<(offset + width + 7) / 8 }
 
     private var mask: Int128 { (1 << width) - 1 }
     private var range: ClosedRange<Int128> { isSigned ? (~(mask >> 1))...(mask >> 1) : 0...mask }
-    /// The number of bits that follow it in its last byte.
+    /// The number of bits after the field in its last byte.
     private var shift: Int { 8 * bytes.upperBound - offset - width }
 
-    /// The string counts as padded with zeros.
+    /// Reads the field. The string is treated as padded with zeros.
     func value(in string: Bytes) -> Int128 { wrapping(window(in: string) >> shift) }
 
     /// - Parameter string: must contain `bytes`.
@@ -46,7 +46,7 @@ struct BitField {
         }
     }
 
-    /// The value to store in place of this one; `nil` if the operation fails.
+    /// Applies the overflow mode to `value`. Returns the value to store, or `nil` if the operation fails.
     func fitting(_ value: Int128, _ overflow: Overflow) -> Int128? {
         switch overflow {
         case .wrap: wrapping(value)

@@ -22,7 +22,7 @@ enum BitFieldCommands {
         let operand: Int64
         let overflow: BitField.Overflow
 
-        /// The value that it stores; `nil` if it only reads, or fails.
+        /// The value that the operation stores; `nil` if it only reads, or fails.
         func result(from old: Int128) -> Int128? {
             switch action {
             case .get: nil

@@ -4,7 +4,8 @@ enum CardinalityEstimate {
     /// 1 / (2 ln 2).
     private static let alpha: Double = 0.721_347_520_444_481_7
 
-    /// - Parameter histogram: the number of registers with each value, from 0 to the largest that a hash can give.
+    /// - Parameter histogram: the number of registers with each value, from 0 to the largest value that a hash can
+    ///   produce.
     static func count(histogram: ArraySlice<Int>, registers: Int) -> Int64 {
         let size: Double = Double(registers)
         let saturated: Double = size * tau(1 - Double(histogram.last ?? 0) / size)
@@ -14,7 +15,7 @@ enum CardinalityEstimate {
         return Int64(exactly: (alpha * size * size / sum).rounded()) ?? .max
     }
 
-    /// Corrects for the share of registers that are zero.
+    /// Corrects for the fraction of registers that are zero.
     private static func sigma(_ share: Double) -> Double {
         guard share < 1 else { return .infinity }
         var (power, weight): (Double, Double) = (share, 0.5)
@@ -24,7 +25,7 @@ enum CardinalityEstimate {
         }
     }
 
-    /// Corrects for the registers that are saturated, given the share of the others.
+    /// Corrects for the saturated registers, given the fraction of registers that are not saturated.
     private static func tau(_ share: Double) -> Double {
         guard share > 0, share < 1 else { return 0 }
         var (root, weight): (Double, Double) = (share, 1)

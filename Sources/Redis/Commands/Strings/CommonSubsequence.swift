@@ -2,10 +2,11 @@
 enum CommonSubsequence {
     static let command = Command("lcs", -3, .long, keys: .two, run)
 
-    /// The shorter string then has at most 4,096 bytes, so a length fits in 16 bits.
+    /// The limit on the product of the lengths. The shorter string then has at most 4,096 bytes, so a subsequence's
+    /// length fits in 16 bits.
     private static let maximumCells = 1 << 24
 
-    /// Adjacent bytes of the subsequence, by their offsets in both strings.
+    /// A run of adjacent bytes of the subsequence, with its offset in each string.
     private struct Match {
         var first: Int
         var second: Int
@@ -64,7 +65,8 @@ enum CommonSubsequence {
         return entry.payload
     }
 
-    /// From the end of the strings to their start. Among equally long subsequences, it picks the one that Redis does.
+    /// Finds the matches, from the end of the strings to their start. Among equally long subsequences, it picks the
+    /// same one as Redis.
     private static func matches(_ first: Bytes, _ second: Bytes) -> [Match] {
         let width = second.count + 1
         // The cell `row * width + column` holds the result's length for prefixes of those lengths.

@@ -1,9 +1,9 @@
 /// x86's 80-bit `long double` in software, because arm64 has no `Float80` and a counter must not depend on which node
-/// is the leader. Subnormal numbers keep all their bits, which 17 decimals cannot show.
+/// is the leader. Subnormal numbers keep full precision, but the difference is not visible in 17 decimals.
 struct ExtendedFloat {
     private static let maximumTextLength = 5_119
     private static let maximumExponent = 16_384 - 64
-    /// The smallest number with this exponent rounds to zero.
+    /// The exponent at the underflow boundary: the smallest number with this exponent rounds to zero.
     private static let minimumExponent = -16_445 - 64
     private static let decimals = 17
 
@@ -17,11 +17,11 @@ struct ExtendedFloat {
 
     var isFinite: Bool { exponent <= Self.maximumExponent }
 
-    /// Both numbers must be finite.
+    /// Adds two numbers, which must both be finite.
     static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
         let isOrdered = (left.exponent, left.significand) >= (right.exponent, right.significand)
         let (large, small) = isOrdered ? (left, right) : (right, left)
-        // A number that much smaller is below a quarter of the larger one's last place.
+        // Beyond this difference, `small` is below a quarter of the last place of `large`.
         guard large.exponent - small.exponent <= 66 else { return large }
         var sum = BigNatural(large.significand)
         sum.shiftLeft(large.exponent - small.exponent)
@@ -33,7 +33,7 @@ struct ExtendedFloat {
         return ExtendedFloat(rounding: sum, exponent: small.exponent, isNegative: large.isNegative)
     }
 
-    /// Like `%.17Lf` without trailing zeros or a negative zero. The number must be finite.
+    /// The number formatted like `%.17Lf`, without trailing zeros or a negative zero. The number must be finite.
     var decimalText: Bytes {
         var scaled = BigNatural(significand)
         scaled.multiply(byPowerOfTen: Self.decimals)
@@ -71,7 +71,7 @@ extension ExtendedFloat {
             self.init(rounding: digits, exponent: power - 4 * fractionLength, isNegative: isNegative)
         } else {
             fractionLength -= power
-            // Beyond this no digits bring the number back into range, so the work stays bounded.
+            // Beyond this exponent the number is out of range for any digits. Rejecting it early bounds the work.
             guard abs(fractionLength) < 2 * Self.maximumTextLength else { return nil }
             let shift = fractionLength > 0 ? 4 * fractionLength + 66 : 0
             digits.shiftLeft(shift)
@@ -98,13 +98,13 @@ extension ExtendedFloat {
         self.init(isNegative: isNegative, significand: magnitude.lowWord, exponent: exponent)
     }
 
-    /// Returns whether the sign is a minus.
+    /// Consumes an optional sign, and returns whether it is a minus.
     private static func takeSign(_ rest: inout ArraySlice<UInt8>) -> Bool {
         guard rest.first == UInt8(ascii: "-") || rest.first == UInt8(ascii: "+") else { return false }
         return rest.removeFirst() == UInt8(ascii: "-")
     }
 
-    /// The digits as one integer, and how many of them follow the point.
+    /// Consumes the digits. Returns them as one integer, and how many of them follow the point.
     private static func takeDigits(_ rest: inout ArraySlice<UInt8>, radix: Int) -> (BigNatural, Int)? {
         var (number, count) = (BigNatural(0), 0)
         var point: Int?

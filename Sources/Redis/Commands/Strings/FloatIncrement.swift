@@ -1,7 +1,7 @@
-/// The arithmetic of INCRBYFLOAT and HINCRBYFLOAT. On every CPU, the results are those of Redis on x86-64.
+/// The arithmetic of INCRBYFLOAT and HINCRBYFLOAT. On every CPU, the results match Redis on x86-64.
 enum FloatIncrement {
     /// - Parameters:
-    ///   - current: `nil` counts as zero.
+    ///   - current: `nil` is treated as zero.
     ///   - invalidCurrent: thrown if `current` is not a number.
     /// - Returns: the sum with at most 17 decimals and no exponent.
     static func add(
@@ -15,7 +15,7 @@ enum FloatIncrement {
         return sum.decimalText
     }
 
-    /// The cost of parsing a number and printing the sum, which is quadratic in its digits when written out in full.
+    /// The cost of parsing a number and printing the sum. It is quadratic in the number of digits without an exponent.
     static func work(for text: Bytes) -> Int {
         let maximumDigits = 10_000
         let exponent = text.suffix(maximumDigits).reversed().prefix { $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70 }

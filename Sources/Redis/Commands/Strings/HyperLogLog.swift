@@ -1,7 +1,7 @@
 /// A HyperLogLog in the string format of Redis, so that values can be copied in both directions.
 ///
 /// The header is `HYLL`, the encoding, three unused bytes, and a cached count in little-endian order whose top bit
-/// marks it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse one,
+/// marks it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse value,
 /// see `SparseRegisters`.
 struct HyperLogLog {
     static let registerCount: Int = 1 << indexBits
@@ -15,7 +15,7 @@ struct HyperLogLog {
     private static let magic: Bytes = Array("HYLL".utf8)
 
     private var header: Bytes = magic + [1] + Bytes(repeating: 0, count: 11)
-    /// `nil` once the value is dense.
+    /// The sparse registers; `nil` once the value is dense.
     private var sparse: SparseRegisters? = SparseRegisters()
     private var dense: Bytes = []
     private let budget: RequestBudget
@@ -38,7 +38,7 @@ struct HyperLogLog {
         }
     }
 
-    /// The count that Redis has left in the header, unless it is stale.
+    /// The count that Redis has cached in the header; `nil` if it is stale.
     static func cachedCount(in stored: Bytes) throws -> Int64? {
         try checkHeader(of: stored)
         let count: Int64 = stored[8..<headerBytes].reversed().reduce(0) { $0 << 8 | Int64($1) }
@@ -51,7 +51,7 @@ struct HyperLogLog {
         else { throw CommandError(code: "WRONGTYPE", "Key is not a valid HyperLogLog string value.") }
     }
 
-    /// The string to store, with a stale count.
+    /// The string to store, with its cached count marked as stale.
     mutating func encoded() throws -> Bytes {
         var body: Bytes? = sparse?.encoded
         try budget.spend(SparseRegisters.work(bytes: body?.count ?? 0))
@@ -94,7 +94,7 @@ struct HyperLogLog {
 
     @discardableResult
     private mutating func raise(_ index: Int, to value: UInt8) throws -> Bool {
-        // Hashed elements rarely form runs, so that many registers would exceed the limit in any case.
+        // Hashed elements rarely form runs, so this many registers would exceed `sparseLimit` bytes when encoded.
         if value > SparseRegisters.largestValue || sparse?.registers.count ?? 0 > Self.sparseLimit { try makeDense() }
         return sparse?.raise(index, to: value) ?? raiseDense(index, to: value)
     }

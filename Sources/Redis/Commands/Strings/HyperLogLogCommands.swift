@@ -16,7 +16,8 @@ enum HyperLogLogCommands {
         return .integer(1)
     }
 
-    /// Redis stores the result in the value. Here that would turn a read into a replicated write.
+    /// PFCOUNT. Redis caches the result in the value. This command does not, because that would turn a read into a
+    /// replicated write.
     private static func count(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let entry: Entry? = try context.get(arguments[1], as: .string)
         if arguments.count == 2, let entry, let cached = try HyperLogLog.cachedCount(in: entry.payload) {

@@ -1,13 +1,13 @@
-/// The options of SET and GETEX. An option may repeat, but may not follow one that contradicts it.
+/// The options of SET and GETEX. An option may repeat, but may not contradict an earlier option.
 struct SetOptions {
     enum Expiry {
         case keep
         case remove
-        /// The time is not parsed yet, because syntax errors take precedence.
+        /// A new expiry. The time is not parsed yet, because syntax errors take precedence.
         case change(ExpiryForm, Bytes)
     }
 
-    /// `true` for XX, and `false` for NX.
+    /// Whether the key must exist: `true` for XX, `false` for NX, and `nil` for neither.
     private(set) var mustExist: Bool?
     private(set) var returnsPrevious = false
     private(set) var expiry: Expiry?

@@ -7,7 +7,7 @@ struct SparseRegisters {
 
     static let largestValue: UInt8 = 32
 
-    /// In the order of their indices.
+    /// The registers, sorted by index.
     private(set) var registers: [Register] = []
 
     init() {}

@@ -29,7 +29,7 @@ enum StringCommands {
         try context.put(key, entry, event: "set")
         if case .change = options.expiry {
             context.notify(.generic, "expire", key)
-            // Redis stores such a key until it notices the expiry.
+            // Redis stores an already expired key until it notices the expiry, and then emits `expired`.
             if entry.expiresAt <= context.now { context.notify(.expired, "expired", key) }
         }
         return previous ?? .ok

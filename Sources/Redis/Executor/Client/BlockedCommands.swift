@@ -1,19 +1,19 @@
 import KVRedisCommands
 
-/// A listener's blocking commands. Each waits here, and runs again when the executor wakes it.
+/// A listener's blocking commands. Each command waits here, and runs again when the executor wakes it.
 final class BlockedCommands {
     private final class Blocked {
         var request: Request
         var waiter: Request.Waiter
         var client = ClientIdentity()
-        /// Its part of a read-only token's quota.
+        /// The bytes charged to a read-only token's quota for this command.
         var chargedBytes = 0
         let completion: (Completion) -> Void
         let startedAt: UInt64
-        /// Known once it has blocked.
+        /// When the command times out; `nil` until it has blocked.
         var expiresAt: UInt64?
         var attempt: Submission?
-        /// A wake-up arrived during the attempt.
+        /// Whether a wake-up arrived during the current attempt.
         var isWoken = false
         var session: UInt64 = 0
 
@@ -25,12 +25,12 @@ final class BlockedCommands {
         }
     }
 
-    /// How long to keep trying to learn a pop's outcome, in milliseconds. Giving up could lose its element, and clients
-    /// expect to wait.
+    /// How many milliseconds beyond the timeout to keep retrying a pop whose outcome is unknown. Giving up could lose
+    /// the popped element, and these clients expect to wait.
     private static let patience: UInt64 = 30_000
 
     /// The limit on the total size of one read-only token's blocked commands. The executor tracks each of their keys,
-    /// and a write reruns all commands that wait for it.
+    /// and a write to a key reruns all commands that wait for that key.
     static let readOnlyBytes: Int = 4 << 20
     private static let overQuota = CommandError(
         "the blocked commands of a read-only token are limited to \(readOnlyBytes) bytes at a listener; wait for fewer streams"
@@ -52,7 +52,7 @@ final class BlockedCommands {
     /// The number of commands that have found their keys empty.
     var count: Int { all.values.count { $0.expiresAt != nil } }
 
-    /// Returns an ID for `cancel`.
+    /// Starts a blocking command, and returns its ID for `cancel`.
     func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
         lastID += 1
         let blocked = Blocked(request, id: lastID, now: messageSender.host.now, completion: completion)
@@ -77,13 +77,14 @@ final class BlockedCommands {
         if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
     }
 
-    /// A new session knows only the commands that have blocked in it.
+    /// Switches to a new session, and retries the commands that blocked in an earlier session, because the new session
+    /// has no record of them.
     func begin(session: UInt64) {
         self.session = session
         retry { $0.session != session }
     }
 
-    /// Ends the commands that have no attempt in progress, so that their clients can go to another node.
+    /// Fails the commands that have no attempt in progress, so that their clients can switch to another node.
     func release() {
         for id in all.filter({ $0.value.attempt == nil }).keys.sorted() {
             messageSender.cancelledWaiters.append(id)
@@ -106,7 +107,7 @@ final class BlockedCommands {
         return blocked
     }
 
-    /// Returns `false` if the command would exceed its token's quota.
+    /// Charges a read-only token's command to the token's quota. Returns `false` if it would exceed the quota.
     private func charge(_ blocked: Blocked) -> Bool {
         guard !blocked.request.isWritePermitted else { return true }
         let (token, bytes) = (blocked.client.token, blocked.request.bytes)
@@ -121,7 +122,7 @@ final class BlockedCommands {
         for blocked in due.sorted(by: { $0.waiter.id < $1.waiter.id }) { attempt(blocked) }
     }
 
-    /// A timeout is one last attempt, so that its null reply is true at a single moment, like any read.
+    /// Submits the command. A timeout triggers one last attempt, so that the null reply is linearizable like any read.
     private func attempt(_ blocked: Blocked) {
         let now = messageSender.host.now
         blocked.waiter.isLast = now >= blocked.expiresAt ?? .max

@@ -6,15 +6,15 @@ package import KVRedisCommands
 package final class DatabaseClient {
     package struct Settings: Sendable {
         package var database: String
-        /// Names the deduplication record. It must be random, and new for each process.
+        /// The listener's ID, which identifies its deduplication record. It must be random, and new for each process.
         package var sender: UInt64
         /// The `host:port` at which clients reach the listener.
         package var address: String
         /// Milliseconds after which a request without a result fails.
         package var timeout: UInt64
-        /// The longest value, which can rise with the cluster level.
+        /// The maximum value length, which can rise with the cluster level.
         package var valueBytes: Int { valueLimit() }
-        /// A longer message is sent in parts. It is above every message that cluster level 8 can serve.
+        /// The size above which a message is sent in parts. It exceeds every message that cluster level 8 can serve.
         package var undividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
@@ -32,14 +32,15 @@ package final class DatabaseClient {
 
     /// Controls a submission until its completion.
     package struct Handle {
-        /// Stops waiting: the completion is never called. Writes may still take effect.
+        /// Stops waiting, so that the completion is never called. Writes may still take effect.
         package let cancel: () -> Void
         /// Makes a blocking command time out now.
         package var interrupt: () -> Void = {}
         fileprivate var submission: Submission?
     }
 
-    /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
+    /// How many milliseconds a read may wait beyond the timeout. Repeating a read is harmless, so a slow read need not
+    /// fail before the client's own timeout.
     private static let readPatience: UInt64 = 30_000
     private static let pollPause: UInt64 = 20
     private static let rememberedSessions = 64
@@ -59,15 +60,16 @@ package final class DatabaseClient {
     private let blocked: BlockedCommands
     private var session: UInt64 = 0
     private var receivedEvents: UInt64 = 0
-    /// A poll may return to a deposed leader, which still has the events that were never acknowledged to it.
+    /// The number of events received in each recent session. A poll may reach a deposed leader again, which still has
+    /// the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
     /// See `Poll.resumesAfter`.
     private var resumesAfter: LeadershipEnd?
-    /// `nil` while a poll is outstanding.
+    /// When the next poll is due; `nil` while a poll is outstanding.
     private var nextPoll: UInt64? = 0
     /// Topics to report after the next successful poll.
     private var unannounced: Set<Topic> = []
-    /// The size of those topics, and of the ones that are being reported again.
+    /// The size of the topics in `unannounced`, and of the topics whose report is being retried.
     private var unannouncedBytes: Int = 0
     private var retriedBytes: Int = 0
     private var isStopped = false
@@ -92,7 +94,7 @@ package final class DatabaseClient {
 
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
-    /// - Parameter requests: one that `mustBeSubmittedAlone`, or any number of others.
+    /// - Parameter requests: a single request that `mustBeSubmittedAlone`, or any number of other requests.
     package func submit(
         _ requests: [Request], from client: ClientIdentity = ClientIdentity(),
         completion: @escaping (Completion) -> Void
@@ -114,15 +116,15 @@ package final class DatabaseClient {
         return Handle(cancel: submission.cancel, submission: submission)
     }
 
-    /// The number of a handle's writes that have never been sent and wait behind others. Cancelling keeps those from
-    /// running.
+    /// The number of a handle's writes that have never been sent and are queued behind other submissions. Cancelling
+    /// the handle keeps these writes from running.
     package func queuedRequests(of handle: Handle) -> Int {
         guard let submission = handle.submission, !submission.isSent, !writes.isNext(submission) else { return 0 }
         return submission.requests.count
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
-    /// - Parameter precedesWrites: makes later writes wait for it, for at most a third of their timeout.
+    /// - Parameter precedesWrites: makes later writes wait for the report, for at most a third of their timeout.
     /// - Parameter completion: called after the first success or timeout.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
         guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
@@ -146,7 +148,8 @@ package final class DatabaseClient {
         }
     }
 
-    /// Reports that the leader has vanished. Call it before completing the calls that were waiting for that leader.
+    /// Records that the leader has disappeared. Call this before completing the calls that were waiting for that
+    /// leader.
     package func noteLostLeader() {
         reads.noteLostLeader()
         writes.noteLostLeader()
@@ -196,7 +199,7 @@ package final class DatabaseClient {
             }
             guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
                 nextPoll = messageSender.host.now + Self.pollPause
-                // This rejection comes from a leader that is busy with a long request.
+                // `.overloaded` comes from a leader that is busy with a long request, so keep the list.
                 if reply != .refused(.overloaded) { listeners = [] }
                 return
             }
@@ -212,10 +215,10 @@ package final class DatabaseClient {
             session = news.session
             receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
-            // The last session may have ended with undelivered events, and this one has collected none so far.
+            // The last session may have ended with undelivered events, and the new session has collected none so far.
             if !news.isResumed { subscriptions.loseEvents(of: subscriptions.topics) }
             reportedEnd = resumesAfter
-            // A new session has no subscribers to remove, and the quotas limit the current ones.
+            // Report only the current topics, which the quotas limit. A new session has no subscribers to remove.
             (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
         let bytes: Int = exchange(&unannouncedBytes, with: 0)
@@ -231,7 +234,7 @@ package final class DatabaseClient {
             switch event {
             case .gap: subscriptions.loseEvents(of: subscriptions.topics)
             case .wake(let waiter): blocked.wake(waiter)
-            // A leader of an older release accepts them from clients.
+            // A leader of an older release lets clients publish to Sentinel channels, so drop these messages.
             case .message(let channel, _) where SentinelChannel.contains(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
             }

@@ -2,7 +2,7 @@ import KVProtocols
 package import KVRedisCommands
 
 extension ClusterLevel {
-    /// The first level at which a leader knows `CensusStep`.
+    /// The first level at which a leader supports `CensusStep`.
     static let keyCensus: Int = 9
 }
 
@@ -14,12 +14,12 @@ package final class KeyCensus {
     typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
 
     private static let costPerMillisecond: Int = 50
-    /// This much may be spent without a pause.
+    /// The cost that may be spent in a burst, without a pause.
     private static let burst: Int = 100_000
-    /// For a step's round trip and its scans of empty databases.
+    /// The fixed cost of a step, for its round trip and its scans of empty databases.
     private static let stepCost: Int = 1_000
-    /// A count of up to this cost is repeated for each INFO. A more expensive one is cached for four times as long as
-    /// the excess cost takes at the steady rate.
+    /// The maximum cost of a count that is repeated for each INFO. A more expensive count is cached for four times as
+    /// long as its excess cost takes at the steady rate.
     private static let smallCost: Int = 20_000
     private static let restFactor: Int = 4
     /// How long INFO waits for a new count.
@@ -41,11 +41,12 @@ package final class KeyCensus {
         self.enqueue = enqueue
     }
 
-    /// By numbered database: the last complete count, or else the keys that the first count has found so far.
+    /// The counts for each numbered database: the last complete count, or else the keys that the first count has found
+    /// so far.
     package var counts: [KeyCount] { finished ?? current?.counts ?? [] }
 
     /// Starts a count if one is due.
-    /// - Parameter completion: called when it has finished, or earlier if that may take long.
+    /// - Parameter completion: called when the count has finished, or earlier if the count may take long.
     package func refresh(completion: @escaping () -> Void = {}) {
         let now: UInt64 = messageSender.host.now
         if current == nil, now >= cachedUntil, messageSender.host.level >= ClusterLevel.keyCensus {
@@ -65,7 +66,8 @@ package final class KeyCensus {
 
     private var nextStep: UInt64 { paidUntil - min(paidUntil, UInt64(Self.burst / Self.costPerMillisecond)) }
 
-    /// While a step runs, its lane keeps the timer going.
+    /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, its lane schedules the
+    /// timer.
     func advance(now: UInt64) {
         guard let position = current?.position else { return }
         resume(waiters.prefix { now >= $0.until || now < nextStep }.count)

@@ -10,8 +10,8 @@ final class Lane {
         let number: UInt64
         let sentAt: UInt64
         var mode: Batch.Mode
-        /// The attempts that timed out. Only these increase the timeout, because a lost response stalls the lane for
-        /// that long.
+        /// The number of attempts that timed out. Only these attempts increase the timeout, because a lost response
+        /// stalls the lane for the whole timeout.
         var timeouts: UInt64 = 0
         var isOutstanding = false
         /// Whether an attempt has ended with an unknown outcome.
@@ -23,23 +23,25 @@ final class Lane {
         var id: UInt64 = 0
         var startedAt: UInt64 = 0
         var hasPinged = false
-        /// The leader has responded to a ping, but not to the batch.
+        /// Whether the leader has responded to a ping, but not to the batch.
         var isStuck = false
         var hasLostLeader = false
-        /// Until this time, the batch's size may explain the lack of a response.
+        /// The time until which the batch's size may explain the lack of a response.
         var transferEnd: UInt64 = 0
     }
 
-    /// In milliseconds. Most failures are reported sooner, by a closed link or a new leader.
+    /// The base timeout of an attempt, in milliseconds. Most failures are reported sooner, by a closed link or a new
+    /// leader.
     private static let attemptTimeout: UInt64 = 5_000
     private static let retryPause: UInt64 = 10
-    /// Each rejected attempt of a large request adds entries to the journals, whose reserved space is meant for
-    /// deletes.
+    /// The delay before resending a batch that a full disk has rejected. Each rejected attempt of a large request adds
+    /// entries to the journals, whose reserved space is meant for deletes.
     private static let fullDiskPause: UInt64 = 500
     private static let pingDelay: UInt64 = 500
-    /// A read that was sent this long ago is worth cancelling at the leader.
+    /// How long a read must have been in flight before it is worth cancelling at the leader.
     private static let cancelDelay: UInt64 = 100
-    /// If a batch takes this long, the client whose request ran last has to let the other clients go first.
+    /// The duration from which a batch is considered slow. The client whose request ran last must then yield to the
+    /// other clients.
     private static let slowBatch: UInt64 = 250
 
     private let messageSender: MessageSender
@@ -50,7 +52,7 @@ final class Lane {
     private var flight: InFlightBatch?
     private var attempt = Attempt()
     private var lastNumber: UInt64 = 0
-    /// An abandoned batch may still be in flight. It must not take effect after a later one.
+    /// Whether an abandoned batch may still be in flight. That batch must not take effect after a later batch.
     private var hasAbandonedBatch = false
     private var pausedUntil: UInt64 = 0
     private var checkedAt: UInt64 = 0
@@ -147,7 +149,8 @@ final class Lane {
         }
     }
 
-    /// A leader of any release rejects an empty message as failed, even while its worker thread is busy.
+    /// Checks whether the leader is alive. A leader of any release rejects an empty message with `.failed`, even while
+    /// its worker thread is busy.
     private func ping() {
         attempt.hasPinged = true
         guard flight?.submissions.allSatisfy(\.isPlain) == false else { return }
@@ -188,8 +191,9 @@ final class Lane {
         }
     }
 
-    /// A suspected write stays in its batch as an empty placeholder. The resent batch then returns the write's response
-    /// if it was applied, and otherwise ensures that it never will be.
+    /// Records the loss of the leader against each submission, which may make the submission suspected. A suspected
+    /// write stays in its batch as an empty placeholder. The resent batch then returns the write's response if the
+    /// write was applied, and otherwise ensures that it never will be.
     private func suspect(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {

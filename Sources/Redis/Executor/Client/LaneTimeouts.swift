@@ -5,10 +5,11 @@ import KVOperations
 struct LaneTimeouts {
     private let timeout: UInt64
     private let isForWrites: Bool
-    /// When attempts started to end without a response; `nil` if the last attempt got one.
+    /// When the current series of attempts without a response began; `nil` if the last attempt got a response.
     private var failingSince: UInt64?
-    /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
-    /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
+    /// The time that a write needs for another attempt while the leader is overloaded; otherwise 0. With less time
+    /// left, the write would probably be in flight at its deadline, and end with an unknown outcome instead of a
+    /// rejection.
     private(set) var margin: UInt64 = 0
 
     init(timeout: UInt64, isForWrites: Bool) {
@@ -30,7 +31,7 @@ struct LaneTimeouts {
         !isForWrites && now < (failingSince ?? now) + timeout ? submission.finalDeadline : submission.deadline
     }
 
-    /// The pause after a rejection. An overloaded leader runs a batch before it rejects it, which takes CPU time from
-    /// the flush that it waits for.
+    /// The delay after a rejection. An overloaded leader runs a batch before rejecting it, which takes CPU time from
+    /// the flush that the leader is waiting for.
     func pause(after took: UInt64) -> UInt64 { min(took, margin / 4) }
 }

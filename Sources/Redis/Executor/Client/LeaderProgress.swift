@@ -4,25 +4,26 @@ import KVProtocols
 /// Probes whether the executor is making progress with long work, so that its clients can wait beyond their timeout.
 /// Times are in milliseconds.
 final class LeaderProgress {
-    /// The longest that a request waits beyond its timeout. The largest requests take minutes on the file backend.
+    /// The maximum time that a request waits beyond its timeout. The largest requests take minutes on the file backend.
     private static let longestExtension: UInt64 = 1_800_000
 
     /// When the executor last reported that it was committing a write set.
     private(set) var committingAt: UInt64?
     private let messageSender: MessageSender
     private var extendedUntil: UInt64 = 0
-    /// `nil` while a probe is outstanding.
+    /// When the next probe may be sent; `nil` while a probe is outstanding.
     private var nextProbe: UInt64? = 0
 
     init(_ messageSender: MessageSender) { self.messageSender = messageSender }
 
+    /// Returns the deadline, extended while the executor or a transfer is making progress.
     /// - Parameter transferEnd: when a large message is expected to have arrived.
     func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
         let uploadEnd: UInt64 = messageSender.uploadedAt.map { $0 + 2 * messageSender.settings.timeout } ?? 0
         return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.longestExtension))
     }
 
-    /// Sends a probe if a request with this deadline has waited for a while.
+    /// Sends a probe if a request with this deadline has used a quarter of its timeout.
     func watch(_ deadline: UInt64, now: UInt64) {
         let timeout: UInt64 = messageSender.settings.timeout
         guard now + timeout * 3 / 4 >= deadline, let due = nextProbe, now >= due,

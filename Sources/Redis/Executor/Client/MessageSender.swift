@@ -6,7 +6,8 @@ import KVRedisCommands
 final class MessageSender {
     unowned let host: any ClientHost
     let settings: DatabaseClient.Settings
-    /// Sent with the next message. If that is lost, the executor wakes the waiter, and it is cancelled again.
+    /// The IDs of cancelled waiters, which are sent with the next message. If that message is lost, the executor wakes
+    /// the waiter, and the waiter is cancelled again.
     var cancelledWaiters: [UInt64] = []
     /// When the leader last accepted a part of a long message.
     private(set) var uploadedAt: UInt64?

@@ -19,7 +19,7 @@ extension ClusterLevel {
 
 /// Requests of one client that run in order.
 final class Submission {
-    /// Everyday commands whose work is bounded by the size of their arguments and of one value for each.
+    /// Common commands whose work is bounded by the size of their arguments and of one value per argument.
     private static let plainCommands: Set<String> = [
         "append", "blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "decr", "decrby", "del", "exists",
         "expire", "expireat", "get", "getdel", "getex", "getset", "hdel", "hexists", "hget", "hincrby", "hlen", "hmget",
@@ -34,9 +34,9 @@ final class Submission {
     /// The submission fails at `deadline` if it is known to have had no effect, and at `finalDeadline` in any case.
     let deadline: UInt64
     let finalDeadline: UInt64
-    /// Whether it has been part of a batch, so that it may have taken effect.
+    /// Whether the submission has been part of a batch, so that it may have taken effect.
     var isSent: Bool = false
-    /// It must not run again.
+    /// Whether the submission may have caused a leader to fail. If so, it must not run again.
     private(set) var isSuspected = false
     private var lostLeaders = 0
     private var isExcused: Bool = false
@@ -55,7 +55,7 @@ final class Submission {
 
     var isOpen: Bool { completion != nil }
 
-    /// Whether it is too simple to be the likely cause of a leader's failure.
+    /// Whether the submission is too simple to be the likely cause of a leader's failure.
     var isPlain: Bool {
         requests.allSatisfy { request in
             let calls = request.calls
@@ -67,7 +67,8 @@ final class Submission {
         }
     }
 
-    /// Whether a long wait for it is explained by its size, rather than by a command that may have hung the leader.
+    /// Whether a long wait is explained by the submission's size, rather than by a command that may have hung the
+    /// leader.
     var isBulk: Bool {
         requests.allSatisfy { $0.calls.allSatisfy { Self.plainCommands.contains($0.command.name) } }
     }
@@ -83,13 +84,14 @@ final class Submission {
 
     func finish(_ result: Completion) { completion.take()?(result) }
 
-    /// A queue may keep a cancelled submission for a while, so this releases its requests unless a batch needs them.
+    /// Drops the completion. Also releases the requests unless a batch needs them, because a queue may keep a cancelled
+    /// submission for a while.
     func cancel() {
         completion = nil
         if !isSent { requests = [] }
     }
 
-    /// Records that a leader vanished while it had this submission.
+    /// Records that a leader disappeared while it had this submission.
     /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary
     ///   failure comes without this warning.
     /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that

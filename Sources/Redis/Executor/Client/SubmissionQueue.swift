@@ -2,15 +2,15 @@
 struct SubmissionQueue {
     private static let batchRequests = 1_000
     private static let batchBytes = 1 << 20
-    /// Clients that have just received a reply usually send again, and the syncs of a small group commit cost more than
-    /// its commands. So after a batch of this size, the next one waits briefly for them.
+    /// The batch sizes after which the next batch waits briefly for more submissions. Clients that have just received a
+    /// reply usually send again, and the syncs of a small group commit cost more than its commands.
     private static let gatheringLoad = 8...128
     private static let gatheringMilliseconds: UInt64 = 2
 
     private var submissions: [Submission] = []
-    /// The queue length and the time at which that wait ends.
+    /// The queue length and the time at which the wait for more submissions ends.
     private var gathering = (count: 0, until: UInt64(0))
-    /// The client that has used up the last batch.
+    /// The client whose request filled the last batch or made it slow.
     private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
 
     var isEmpty: Bool { submissions.isEmpty }
@@ -21,7 +21,7 @@ struct SubmissionQueue {
     /// Puts submissions that did not run back at the front of the queue.
     mutating func restore(_ pending: [Submission]) { submissions.insert(contentsOf: pending, at: 0) }
 
-    /// Also drops those that were cancelled.
+    /// Removes and returns the overdue submissions. Also drops cancelled submissions.
     mutating func take(where isOverdue: (Submission) -> Bool) -> [Submission] {
         let overdue = submissions.filter(isOverdue)
         submissions.removeAll { isOverdue($0) || !$0.isOpen }

@@ -1,9 +1,9 @@
 import KVRedisCommands
 
-/// Holds back writes until the executor knows the subscriptions that were made before them. The two use different
-/// lanes, so a PUBLISH could otherwise overtake a SUBSCRIBE of another connection.
+/// Holds back writes until the executor knows the subscriptions that were made before them. Writes and subscriptions
+/// use different lanes, so a PUBLISH could otherwise overtake a SUBSCRIBE of another connection.
 final class SubscriptionBarrier {
-    /// One announcement, and the writes that arrived between it and the next.
+    /// One announcement, and the writes that arrived between it and the next announcement.
     final class Ticket {
         fileprivate let expiresAt: UInt64
         fileprivate var writes: [Submission] = []
@@ -19,7 +19,7 @@ final class SubscriptionBarrier {
 
     var isIdle: Bool { tickets.isEmpty }
 
-    /// Later writes wait until the ticket is announced or expires.
+    /// Adds a ticket for an announcement. Later writes wait until the ticket is announced or expires.
     func raise(until expiresAt: UInt64) -> Ticket {
         let ticket: Ticket = Ticket(expiresAt: expiresAt)
         tickets.append(ticket)

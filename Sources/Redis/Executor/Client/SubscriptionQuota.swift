@@ -5,18 +5,21 @@ package import KVRedisCommands
 package final class SubscriptionQuota {
     package struct Limits: Sendable {
         package var topics = 100_000
-        /// Every published message is matched against every pattern.
+        /// The maximum number of distinct patterns. Every published message is matched against every pattern.
         package var patterns = 1_024
-        /// The bytes after the first `*` of each pattern. A match may compare them once for each byte of the channel.
+        /// The maximum total of the bytes after the first `*` of each pattern. A match may compare these bytes once for
+        /// each byte of the channel.
         package var wildcardBytes = 16 << 10
-        /// Patterns, counted once for each subscriber. One message can be delivered this often.
+        /// The maximum number of patterns, counted once for each subscriber. One message can cause this many
+        /// deliveries.
         package var patternSubscriptions = Int.max
 
         package static let standard = Limits()
         package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
     }
 
-    /// The size of the changes that are still being reported to the executor although no client waits for them.
+    /// The size of the subscription changes that are still being reported to the executor although no client waits for
+    /// them.
     package var abandonedBytes: Int = 0
     private let limits: Limits
     private var subscribers: [Topic: Int] = [:]
@@ -24,7 +27,7 @@ package final class SubscriptionQuota {
 
     package init(_ limits: Limits) { self.limits = limits }
 
-    /// Throws if a client cannot subscribe to these topics, which it does not have yet.
+    /// Throws if adding these topics would exceed a limit. The client must not be subscribed to them yet.
     package func check(_ topics: some Sequence<Topic>) throws(CommandError) {
         var (wanted, seen): (Limits, Set<Topic>) = (used, [])
         for topic in topics where seen.insert(topic).inserted {
@@ -61,7 +64,7 @@ package final class SubscriptionQuota {
 }
 
 extension Topic {
-    /// Its approximate size in memory, including its entries in a listener's tables.
+    /// The topic's approximate size in memory, including its entries in a listener's tables.
     package var bytes: Int { name.count + 128 }
 }
 

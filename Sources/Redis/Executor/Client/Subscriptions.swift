@@ -2,10 +2,10 @@ package import KVRedisCommands
 
 /// Receives published messages.
 package protocol Subscriber: AnyObject {
-    /// - Parameter pattern: the pattern that matched, if the subscription is to one.
+    /// - Parameter pattern: the pattern that matched; `nil` for a channel subscription.
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?)
-    /// Called if the subscriber may have missed keyspace events. It must end all its subscriptions, so that its client
-    /// notices.
+    /// Called if the subscriber may have missed keyspace events. The subscriber must end all its subscriptions, so that
+    /// its client notices.
     func disconnectAfterLostEvents()
 }
 
@@ -15,7 +15,8 @@ package final class Subscriptions {
     private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
-    /// The patterns that have matched a keyspace event. Until then, one such as `*` may be meant for other messages.
+    /// The patterns that have matched a keyspace event. Until it does, a pattern such as `*` may be meant only for
+    /// other messages.
     private var eventPatterns: Set<Topic> = []
 
     package var channelCount: Int { subscribers.count - patterns.count }
@@ -50,7 +51,7 @@ package final class Subscriptions {
 
     var topics: [Topic] { Array(subscribers.keys) }
 
-    /// Disconnects those subscribers of these topics that expect keyspace events.
+    /// Disconnects the subscribers of these topics if the topics carry keyspace events.
     func loseEvents(of topics: some Sequence<Topic>) {
         for topic in topics where Publication.namesEvents(topic.name) || eventPatterns.contains(topic) {
             for subscriber in (subscribers[topic] ?? [:]).values { subscriber.disconnectAfterLostEvents() }

@@ -2,7 +2,7 @@ import KVOperations
 
 /// A batch at the executor.
 struct PendingBatch {
-    /// A class, so that a resent batch can take over the reply of an attempt that is running.
+    /// The batch's reply callback. It is a class, so that a resent batch can take over the reply of a running attempt.
     final class Reply {
         fileprivate var send: (ApplicationReply) -> Void
 
@@ -15,14 +15,14 @@ struct PendingBatch {
     let batch: Batch
     let reply: Reply
     var conflicts = Conflicts()
-    /// A group commit was full before it reached this batch.
+    /// Whether a group commit filled up before it reached this batch.
     var isPostponed = false
     private var fullRejections = 0
 
     var isRead: Bool { batch.mode == .reads }
-    /// Whether its requests that add data get an error, so that a full disk can accept its other requests.
+    /// Whether the batch's requests that add data get an error, so that a full disk can accept its other requests.
     var isForFullDisk: Bool { batch.mode == .deletes || batch.mode.needsRecord && fullRejections > 0 }
-    /// Whether its pops and trims get that error too.
+    /// Whether the batch's pops and trims get the full-disk error too.
     var onlyDeletes: Bool { batch.mode == .deletes && fullRejections > 0 }
 
     init(sender: UInt64, batch: Batch, reply: Reply) {
@@ -31,18 +31,19 @@ struct PendingBatch {
         self.reply = reply
     }
 
-    /// Returns whether to run the batch again with fewer writes. A resent batch must write its deduplication record.
-    /// Otherwise its listener could only wait, and so would the deletes queued behind the batch.
+    /// Records a rejection by a full disk, and returns whether to run the batch again with fewer writes. A resent batch
+    /// must write its deduplication record. Otherwise its listener could only wait, and so would the deletes queued
+    /// behind the batch.
     /// - Parameter hasRemovals: whether the rejected group commit had removals.
     mutating func noteFullDisk(hasRemovals: Bool) -> Bool {
         fullRejections += 1
         return batch.mode == .deletes ? hasRemovals : batch.mode.needsRecord && fullRejections == 1
     }
 
-    /// A sender waits for one batch that reads and one that writes.
+    /// Whether both batches come from the same lane. A sender waits for at most one read batch and one write batch.
     func sharesLane(with other: PendingBatch) -> Bool { sender == other.sender && isRead == other.isRead }
 
-    /// Returns whether `resent` is another attempt of this read. If so, it gets the result of this one.
+    /// Returns whether `resent` is another attempt of this read. If so, `resent` gets this attempt's result.
     func absorbs(_ resent: PendingBatch) -> Bool {
         guard isRead, sharesLane(with: resent), batch.number == resent.batch.number else { return false }
         exchange(&reply.send, with: resent.reply.send)(.refused(.timeout))
@@ -52,14 +53,14 @@ struct PendingBatch {
 
 /// The batches that wait at an executor, and the order in which they run. Times are in milliseconds.
 struct BatchQueue {
-    /// Reads that take longer are followed by a period in which only writes run.
+    /// The duration from which reads are considered slow. Slow reads are followed by a period in which only writes run.
     private static let slowReads: UInt64 = 200
     private static let longestRest: UInt64 = 500
 
     private var batches: [PendingBatch] = []
     private var readsPausedUntil: UInt64 = 0
 
-    /// Replaces the sender's previous batch of the same lane, which bounds the queue.
+    /// Queues a batch. It replaces the sender's previous batch of the same lane, which bounds the queue.
     mutating func add(_ pending: PendingBatch) {
         if let index = batches.firstIndex(where: pending.sharesLane) {
             if batches[index].absorbs(pending) { return }
@@ -86,8 +87,8 @@ struct BatchQueue {
 
     mutating func removeAll() -> [PendingBatch] { exchange(&batches, with: []) }
 
-    /// If a write has waited for a slow read, more writes are queued behind it at its listener. A second slow read
-    /// would make them time out.
+    /// Pauses reads if a write has waited for a slow read. More writes are then queued behind that write at its
+    /// listener, and a second slow read would make them time out.
     mutating func noteReads(took duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReads, batches.contains(where: { !$0.isRead }) else { return }
         readsPausedUntil = now + min(duration / 2, Self.longestRest)

@@ -1,13 +1,13 @@
 import KVRedisCommands
 
-/// Narrows a batch's conflicts down to one request. Only writes over HTTP, expiry or a failover cause them.
+/// Narrows a batch's conflicts down to one request. Only writes over HTTP, expiry or a failover cause conflicts.
 struct Conflicts {
     static let error = CommandError(
         code: "BUSY",
         "the command was not applied, because its keys kept changing or expiring while it ran; use fewer keys at a time"
     )
 
-    /// A single request is rejected after this many conflicts, or after fewer if they were slow.
+    /// The number of conflicts after which a single request is rejected. `slowAttempts` applies if they were slow.
     private static let maximumAttempts = 16
     private static let slowAttempts = 3
     private static let slowMilliseconds: UInt64 = 500
@@ -27,10 +27,10 @@ struct Conflicts {
     /// Whether the conflicts continue even though no request runs, so that the batch cannot complete.
     var isUnresolvable: Bool { conflictsWhileRejecting > 1 }
 
-    /// - Parameters: how many requests of the batch ran, and for how long.
+    /// Records a conflict, given how many requests of the batch ran and for how long.
     mutating func note(requests: Int, milliseconds: UInt64) {
         count += 1
-        // The first conflict may have been another batch's.
+        // Another batch may have caused the first conflict.
         guard count > 1 else { return }
         requestLimit = max(requests / 4, 1)
         if rejectsFirst {

@@ -1,8 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The number and the responses of a sender's last batch that wrote. It is committed with the batch's writes, so the
-/// next leader can respond to a repeated batch without running it again.
+/// The number and the responses of a sender's last batch that wrote. The record is committed with the batch's writes,
+/// so the next leader can respond to a resent batch without running it again.
 struct DeduplicationRecord {
     private static let lifetimeMilliseconds: UInt64 = 24 * 3_600_000
     /// The space reserved for the header within the node's value limit.
@@ -10,11 +10,11 @@ struct DeduplicationRecord {
 
     private let keyspace: Keyspace
     private let sender: UInt64
-    /// 0 if there is no record.
+    /// The number of the recorded batch; 0 if there is no record.
     private(set) var number: UInt64 = 0
     private var parts = 0
 
-    /// - Throws: `MalformedBytes`, or the errors of reading.
+    /// - Throws: `MalformedBytes`, or a read error.
     init(of sender: UInt64, in keyspace: Keyspace) throws {
         self.keyspace = keyspace
         self.sender = sender

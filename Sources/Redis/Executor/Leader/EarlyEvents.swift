@@ -2,12 +2,12 @@ import KVRedisCommands
 
 /// The keyspace events since an executor started, for listeners that arrive from the previous leader.
 struct EarlyEvents {
-    /// The events are kept for this many milliseconds, and up to this size. A listener that arrives later loses its
-    /// subscribers.
+    /// The limits on how long, in milliseconds, and up to which size the events are kept. A listener that arrives later
+    /// loses its subscribers.
     private static let lifetime: UInt64 = 3_000
     private static let maximumBytes = 8 << 20
 
-    /// `nil` once they are no longer kept.
+    /// The events; `nil` once they have been discarded.
     private(set) var events: [Event]? = []
     private var bytes = 0
     private let keptUntil: UInt64
@@ -25,7 +25,7 @@ struct EarlyEvents {
 }
 
 extension Event {
-    /// Whether it is a keyspace event, or the notice of a gap in keyspace events.
+    /// Whether this is a keyspace event, or the notice of a gap in keyspace events.
     var isKeyspaceEvent: Bool {
         if case .message(let channel, _) = self { Publication.namesEvents(channel) } else { self == .gap }
     }

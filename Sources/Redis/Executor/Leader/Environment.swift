@@ -1,8 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The state that outlives a group commit. None of it affects safety, so a group commit changes it without waiting for
-/// its transaction, and a new leader starts without it.
+/// The state that outlives a group commit. None of it affects safety, so a group commit changes the state without
+/// waiting for its transaction, and a new leader starts with an empty state.
 final class Environment: CommandEnvironment {
     let cursors: CursorTable
     let listeners: Listeners

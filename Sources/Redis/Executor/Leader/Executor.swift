@@ -5,14 +5,16 @@ import KVRedisCommands
 /// Runs the requests of one database during one leadership of its partition. One group commit is in progress at a
 /// time, so clients never conflict with each other.
 final class Executor {
-    /// In milliseconds.
+    /// The interval between calls of `tick`, in milliseconds.
     private static let tickInterval: UInt64 = 20
-    /// A database that has had no write for this many milliseconds lets read-only tokens run without a time limit.
+    /// How many milliseconds without a write must pass before the requests of read-only tokens run without a time
+    /// limit.
     private static let writeMemory: UInt64 = 60_000
-    /// How many milliseconds listeners may take to arrive. Their events can continue only from one leader to its direct
-    /// successor.
+    /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. Their
+    /// events can continue only from one leader to its direct successor.
     private static let arrivalTime: UInt64 = 200
-    /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's limit.
+    /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's time
+    /// limit.
     private static let workerPatience: UInt64 = 90_000
 
     private let host: any ApplicationHost
@@ -42,7 +44,7 @@ final class Executor {
     private var writesExpectedUntil: UInt64
     private let arrivalsEnd: UInt64
     private var nextTick: UInt64 = 0
-    /// Whether a leadership transfer now could cost subscribers their events.
+    /// Whether a leadership transfer now could make subscribers lose events.
     private(set) var delaysHandOver = false
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
@@ -79,7 +81,7 @@ final class Executor {
         case .probe:
             reply(.response([(host.now < activity.until ? activity.kind : .ordinary).rawValue]))
         case .part:
-            // The application joins parts before they get here.
+            // `RedisApplication` joins the parts before it calls the executor.
             reply(.refused(.failed))
         }
     }
@@ -87,7 +89,8 @@ final class Executor {
     private func add(_ pending: PendingBatch) {
         if pending.isRead, let running, let earlier = running.batches.first(where: pending.sharesLane) {
             if earlier.absorbs(pending) { return }
-            // The listener has moved on because its clients have left. Other batches must not lose their work.
+            // The listener has abandoned the earlier batch because its clients have left. Cancel the work only if no
+            // other batch would lose its results.
             if running.batches.count == 1, earlier.batch.number < pending.batch.number { jobs.cancelWork() }
         }
         if !pending.isRead { writesExpectedUntil = host.now + Self.writeMemory }
@@ -102,10 +105,10 @@ final class Executor {
         if running == nil { notifier.publishExpirations(now: host.now) }
         notifier.deliver()
         environment.listeners.responsePolls(of: host)
-        // A job may pass the listeners to the worker thread.
+        // Read these now, because a job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
-        // A rejected job would wake waiters, and so keep their listeners from catching up.
+        // Start no jobs while closing: a rejected job would wake waiters, and so keep their listeners from catching up.
         if !host.isClosing { startJobs() }
         delaysHandOver = host.now < arrivalsEnd || hasSubscribers && (!isCaughtUp || !isSettled || notifier.hasBacklog)
     }
@@ -120,11 +123,13 @@ final class Executor {
         jobs.stop { [environment] in environment.listeners.stop(at: end) }
     }
 
-    /// Returns whether the listeners' sessions now have every event of this leadership.
+    /// Passes the remaining events to the listeners' sessions. Returns whether the sessions now have every event of
+    /// this leadership.
     private func flushEvents() -> Bool {
         guard isSettled else { return false }
         notifier.collectExpirations(from: host)
-        // A short leadership may have had no group commit. After a failed read, the expirations remain.
+        // A short leadership may have had no group commit that read the root. If this read fails, the expirations stay
+        // undelivered.
         if notifier.needsRoot, replica.isComplete, !host.areReadsSlow,
             let root = try? host.reader.read([layout.root]).first ?? nil
         {
@@ -294,7 +299,8 @@ final class Executor {
 
     private func divide(_ group: GroupCommit, _ commit: LargeCommit) {
         guard group.keyspace.allowsBlindWrites else {
-            // Its comparisons are made at different times, which is enough only for a replica that was complete.
+            // A large commit's comparisons run at different times, which is sufficient only if the replica was
+            // complete.
             running = nil
             return finish(group, .refused(.electing), isWrite: false)
         }
@@ -332,7 +338,7 @@ final class Executor {
         }
         guard !writeSets.isExclusive else { return }
         activity.until = 0
-        // A write set of another leader, or one that was stalled, has unknown effects on waiters and tasks.
+        // A write set that another leader began, or that was stalled, has unknown effects on waiters and reclaim tasks.
         if writeSets.pending == nil, mayHaveWritten { restart() }
     }
 }

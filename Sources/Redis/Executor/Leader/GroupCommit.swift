@@ -5,7 +5,7 @@ import KVRedisCommands
 /// Runs batches one after another on the leader's replica, and turns them into one transaction. The transaction
 /// compares every record that was read, so no result is valid until it has succeeded.
 final class GroupCommit {
-    /// No further request starts beyond these sizes, which keeps latency and failover time low.
+    /// The sizes at which a group commit starts no further request, which keeps latency and failover time low.
     private static let targetRecords = 1_000
     private static let targetBytes = 1 << 20
     private static let targetReadBytes = 16 << 20
@@ -15,23 +15,24 @@ final class GroupCommit {
     let keyspace: Keyspace
     let source: WatchedSource
     var limitsReadOnlyTokens = false
-    /// Set in place of a transaction if a single transaction is not enough.
+    /// The commit to run instead of a single transaction, if one transaction is not enough.
     var largeCommit: LargeCommit?
     /// The replies to the first batches. The remaining batches have not started.
     private(set) var replies: [ApplicationReply] = []
-    /// How many requests of each of these batches ran.
+    /// How many requests ran in each batch that has a reply.
     private(set) var requestCounts: [Int] = []
     /// How long `run` took.
     private(set) var milliseconds: UInt64 = 0
     /// How many waiters each key can serve.
     private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
-    /// After SWAPDB, all waiters try again: there may be too many keys to read.
+    /// Whether all waiters must retry because the root changed, as after SWAPDB. There may be too many keys to check
+    /// individually.
     private(set) var wakesAll: Bool = false
     private var runner: RequestRunner
     private var startedAt: UInt64 = 0
     private var hasRunRequest = false
 
-    /// - Parameter batches: those that only read come first, so that WATCH never sees an uncommitted write.
+    /// - Parameter batches: read-only batches must come first, so that WATCH never sees an uncommitted write.
     init(_ batches: [PendingBatch], keyspace: Keyspace, source: WatchedSource, environment: Environment, now: UInt64) {
         self.batches = batches
         self.keyspace = keyspace
@@ -42,9 +43,9 @@ final class GroupCommit {
         runner.triesRemovals = !batches.contains(where: \.onlyDeletes)
     }
 
-    /// Whether it repeats a batch after a conflict. Such a batch runs alone.
+    /// Whether this group commit repeats a batch after a conflict. Such a batch runs alone.
     var isRetry: Bool { batches[0].conflicts.count > 0 }
-    /// Whether its transaction takes much longer than an ordinary one.
+    /// Whether this group commit's transaction takes much longer than an ordinary transaction.
     var isHeavy: Bool {
         keyspace.records.namedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
@@ -58,7 +59,7 @@ final class GroupCommit {
     /// Takes over the wait queues that an interrupted group commit has changed.
     func inherit(_ targets: [WaitList.Target]) { (runner.targets, runner.vacatedTargets) = (targets, targets) }
 
-    /// Loads the records that the commands name, to save the worker thread a round trip for each.
+    /// Loads the records that the commands refer to, which saves the worker thread a round trip per record.
     func prefetch() throws {
         let layout = keyspace.layout
         let writers = batches.filter { $0.batch.mode != .reads }
@@ -108,7 +109,7 @@ final class GroupCommit {
         let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
         if let record {
             if record.number == batch.number { return .response(try record.responses()) }
-            // The sender of an older batch has moved on.
+            // The sender has already sent a newer batch, and no longer waits for this one.
             if record.number > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
@@ -130,7 +131,7 @@ final class GroupCommit {
             // A long reply is not worth storing if the read can run again at the start of the next batch.
             let longest: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
             if needsRecord, !hasEffect, response.bytes > longest { break }
-            // The listener may have resent a slow batch, which must not hold up the database a second time.
+            // Record a slow batch: the listener may have resent it, and it must not hold up the database a second time.
             let isSlow: Bool = batch.mode == .writes && source.milliseconds >= startedAt + Self.slowMilliseconds
             needsRecord = needsRecord || hasEffect || isSlow && response.bytes <= longest
             response.write(to: &output)
@@ -164,7 +165,8 @@ final class GroupCommit {
 }
 
 extension Transaction {
-    /// Even a group commit that read nothing has to confirm that this node is still the leader.
+    /// Builds a group commit's transaction. It always compares the root, because even a group commit that read nothing
+    /// must confirm that this node is still the leader.
     init(_ keyspace: Keyspace, over pending: PendingView?) throws {
         let records: RecordSet = keyspace.records
         records.beginUnit()

@@ -20,12 +20,13 @@ final class JobRunner {
 
     init(host: any ApplicationHost) { self.host = host }
 
-    /// Calls `action` once the worker thread is idle, or at `stop`, after which it must not touch the environment.
+    /// Calls `action` once the worker thread is idle, or at `stop`. After `stop`, `action` must not touch the
+    /// environment.
     func whenWorkerIsIdle(_ action: @escaping () -> Void) {
         if state == .offloaded { deferred.append(action) } else { action() }
     }
 
-    /// Makes the reads of the work on the worker thread throw.
+    /// Cancels the work on the worker thread by making its reads throw.
     func cancelWork() { cancelOffloaded.take()?() }
 
     /// - Parameter cleanUp: called once the worker thread is idle.
@@ -36,7 +37,7 @@ final class JobRunner {
         resumeDeferred()
     }
 
-    /// Runs `work` on the worker thread, and then `completion` here.
+    /// Runs `work` on the worker thread, and then `completion` on the event loop.
     func offload(
         _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Transaction?, any Error>) -> Void
@@ -66,7 +67,7 @@ final class JobRunner {
         }
     }
 
-    /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was none.
+    /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was no transaction.
     func commit(
         _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Outcome?, any Error>) -> Void

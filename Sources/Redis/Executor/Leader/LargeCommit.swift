@@ -3,10 +3,10 @@ import KVProtocols
 import KVRedisCommands
 
 /// Commits a group commit in several transactions. It marks the root, compares the reads, stages the writes, and then
-/// commits them with the deduplication records. A group commit that only reads needs only the comparisons.
+/// commits the writes with the deduplication records. A group commit that only reads needs only the comparisons.
 final class LargeCommit {
     enum Result {
-        /// With the marker and its version, unless there is nothing to apply.
+        /// The commit succeeded. The value is the marker and its version, or `nil` if there is nothing to apply.
         case committed((marker: WriteSetMarker, version: Version)?)
         case failed(Outcome)
     }
@@ -15,7 +15,8 @@ final class LargeCommit {
         case marking, comparing, staging, committing
     }
 
-    /// A restore writes the parts over HTTP, whose values may be shorter than those of Redis.
+    /// The maximum size of a part. A restore writes the parts over HTTP, where the value limit may be lower than for
+    /// Redis.
     private static let longestPart: Int = 256 << 10
 
     private(set) var writeSet: WriteSet
@@ -25,7 +26,7 @@ final class LargeCommit {
     private let oldRoot: Bytes?
     private let newRoot: Bytes?
     private let isWrite: Bool
-    /// The first part of each deduplication record, which names the batch.
+    /// The first part of each deduplication record, which holds the batch number.
     private var receipts: [WriteSet.Write] = []
     private var phase: Phase
     private var rootVersion: Version?
@@ -55,7 +56,8 @@ final class LargeCommit {
             } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
                 receipts.append(write)
             } else {
-                // The sender no longer waits for the responses that this replaces.
+                // This part can be written before the commit, because the sender no longer waits for the responses that
+                // it replaces.
                 unstaged.append(write)
             }
         }
@@ -68,7 +70,7 @@ final class LargeCommit {
         WriteSetMarker(id: writeSet.id, steps: writeSet.stepNumbers, root: newRoot)
     }
 
-    /// The next transaction. It is the same until `finish` has seen it succeed.
+    /// The next transaction. It stays the same until `finish` has seen it succeed.
     func next(wall: UInt64) -> Transaction {
         switch phase {
         case .marking:
@@ -76,7 +78,8 @@ final class LargeCommit {
         case .comparing:
             let comparisons: ArraySlice<RecordSet.Comparison> = uncompared.prefix(limits.stepRecords)
             attempt = (comparisons.count, wall)
-            // The commands ran when the record was live, and no other client has had a turn since then.
+            // Require a record that has since expired to be absent. The commands ran while it was live, and no other
+            // client's command has run since then.
             return transaction(
                 [], tests: comparisons.map { .init($0.key, version: $0.isLive(at: wall) ? $0.version : nil) })
         case .staging:
@@ -86,7 +89,7 @@ final class LargeCommit {
         }
     }
 
-    /// Returns `nil` if there is a next transaction.
+    /// Processes a transaction's outcome. Returns the result, or `nil` if another transaction follows.
     /// - Parameter mayRetry: whether a transaction that has not succeeded may be repeated.
     func finish(_ outcome: Outcome, wall: UInt64, mayRetry: Bool) -> Result? {
         switch outcome {
@@ -103,7 +106,7 @@ final class LargeCommit {
             return .failed(outcome)
         default:
             if phase == .committing { return .failed(outcome) }
-            // Only the last transaction makes the commands take effect. The intermediate ones are idempotent.
+            // Only the last transaction makes the commands take effect. The intermediate transactions are idempotent.
             return phase != .marking && mayRetry ? nil : .failed(.refused(.timeout))
         }
     }
@@ -131,7 +134,7 @@ final class LargeCommit {
         while bytes < limits.stepBytes, records.count < limits.stepRecords {
             if records.count == unstaged.count {
                 guard let step = unstagedSteps.popFirst() else { break }
-                // A copy releases the records that are already stored.
+                // Copying the slice releases the records that are already staged.
                 unstaged = (Array(unstaged) + writeSet.stage(step: step, partBytes: partBytes))[...]
             }
             records.append(unstaged[unstaged.startIndex + records.count])
@@ -147,7 +150,7 @@ final class LargeCommit {
 }
 
 extension WriteSetMarker {
-    /// Stores the marker of a committed write set, or the root once no step remains.
+    /// The write that stores the marker of a committed write set, or restores the root once no step remains.
     func write(in layout: KeyLayout) -> WriteSet.Write {
         (layout.root, (steps.isEmpty ? root : stored).map { RecordSet.Value($0) })
     }

@@ -8,13 +8,14 @@ extension ClusterLevel {
 
 /// The limits of a group commit that is divided into several transactions.
 package struct LargeCommitLimits: Hashable, Sendable {
-    /// For the reads of one request, and for its writes.
+    /// The limits on the reads of one request, and separately on its writes.
     package var records: Int = 300_000
     package var bytes: Int = 160 << 20
-    /// The size of each of the transactions.
+    /// The maximum size of each transaction.
     package var stepRecords: Int = 1_000
     package var stepBytes: Int = 1 << 20
-    /// A group commit that compares and writes more records is divided, even if its writes would fit a transaction.
+    /// The number of compared and written records above which a group commit is divided, even if its writes would fit a
+    /// transaction.
     package var undividedRecords: Int = 26_000
 
     package init() {}
@@ -27,6 +28,7 @@ package struct LargeCommitLimits: Hashable, Sendable {
         return raised
     }
 
+    /// Whether the group commit must be divided into several transactions.
     /// - Parameter limits: the limits of a single transaction.
     func divides(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
         records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes

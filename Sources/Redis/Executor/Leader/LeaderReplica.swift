@@ -19,7 +19,7 @@ final class LeaderReplica {
     private let limits: CommandLimits
     private let writeSets: WriteSetDriver
     private var random: SplitMix64
-    /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
+    /// The time since which the replica may lack committed keys; `nil` once a barrier has shown that it is complete.
     private var incompleteSince: UInt64?
     private var isBarrierPending = false
 
@@ -64,6 +64,6 @@ final class LeaderReplica {
         return View(keyspace: keyspace, source: source, pending: pending)
     }
 
-    /// For a job that reads only keys that it names.
+    /// A source for a job that does only point reads.
     func makeSourceWithoutScans() -> WatchedSource { WatchedSource(LeaderSource(host.reader, scans: .rejected)) }
 }

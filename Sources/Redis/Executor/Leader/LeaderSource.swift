@@ -4,7 +4,7 @@ import KVRedisCommands
 
 /// Reads a group commit's records from the leader's replica, on the event loop or from the worker thread.
 final class LeaderSource: RecordSource {
-    /// Ends the attempt. The executor runs it again.
+    /// Aborts the current attempt, which the executor then runs again.
     enum Interruption: Error {
         /// The work is too long for the event loop.
         case needsWorker
@@ -15,14 +15,14 @@ final class LeaderSource: RecordSource {
     }
 
     enum Scans {
-        /// A scan checks expiry against the same time as the job's reads. It could otherwise omit a key that the job
-        /// renews.
+        /// Scans are allowed, and check expiry against the same time as the job's reads. A scan could otherwise omit a
+        /// key that the job renews.
         case allowed(wall: UInt64)
         case deferred, rejected
     }
 
     private static let inlineBytes = 2 << 20
-    /// The work of a group commit on the event loop, in the units of `RequestBudget`.
+    /// The maximum work of a group commit on the event loop, in the units of `RequestBudget`.
     private static let inlineWork = 12_000_000
 
     private var reader: any PartitionReader
@@ -38,10 +38,10 @@ final class LeaderSource: RecordSource {
 
     func continueOnWorker(with reader: any PartitionReader) { (self.reader, isInline) = (reader, false) }
 
-    /// Monotonic.
+    /// The monotonic time in milliseconds.
     var milliseconds: UInt64 { reader.milliseconds }
-    /// How long a group commit may keep taking requests. It stops at half of the inline work, so that a series of short
-    /// requests is not interrupted and repeated.
+    /// How long a group commit may keep taking requests. It stops taking them at half of `inlineWork`, so that a series
+    /// of short requests is not interrupted and repeated.
     var budgetMilliseconds: UInt64 { !isInline ? 100 : work > Self.inlineWork / 2 ? 0 : 10 }
 
     func willWork(total: Int) throws {

@@ -23,11 +23,12 @@ final class Listeners {
         var eventBytes = 0
         var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
         var respondedAt: UInt64?
-        /// The leadership after which the open poll requests to resume, and the one after which the session has
-        /// resumed.
+        /// The end of the leadership after which the open poll wants to resume. `resumedEnd` is the end after which the
+        /// session has actually resumed.
         var requestedEnd: LeadershipEnd?
         var resumedEnd: LeadershipEnd?
-        /// Set from a resumption until the listener has reported its subscriptions.
+        /// Whether the session gets all keyspace events. True from a resumption until the listener has reported its
+        /// subscriptions.
         var takesAllEvents = false
 
         var isSubscribed: Bool { takesAllEvents || !topics.isEmpty }
@@ -39,22 +40,25 @@ final class Listeners {
         }
     }
 
-    /// In milliseconds: how long a poll is held, and after how long a silent listener is forgotten.
+    /// How long a poll is held open, and after how long a silent listener's session expires, in milliseconds.
     static let pollMilliseconds: UInt64 = 500
     private static let silenceMilliseconds: UInt64 = 3_000
-    /// A healthy listener polls again within this time.
+    /// The time within which a healthy listener polls again.
     private static let roundTripMilliseconds: UInt64 = 150
-    /// A listener that is further behind loses its session, and with it these events.
+    /// The limit on a session's unacknowledged events. A listener that is further behind loses its session and these
+    /// events.
     private static let maximumEventBytes = 32 << 20
     private static let replyBytes = 4 << 20
-    /// The most byte comparisons with patterns that one group commit's messages may cause on the event loop.
+    /// The maximum number of byte comparisons with patterns that one group commit's messages may cause on the event
+    /// loop.
     private static let matchingSteps = 4 << 20
 
-    /// There is one for each node, so a linear search is fast.
+    /// The sessions. There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
     private var random: SplitMix64
     private var early: EarlyEvents
-    /// The totals over all sessions. Channels have none, so that ending a session with many of them is fast.
+    /// The number of subscribers of each pattern, over all sessions. There are no such totals for channels, so that
+    /// ending a session with many channels is fast.
     private(set) var patterns: [Bytes: Int] = [:]
 
     init(seed: UInt64, now: UInt64) {
@@ -65,13 +69,13 @@ final class Listeners {
     var isEmpty: Bool { sessions.isEmpty }
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
     var hasSubscriptions: Bool { sessions.contains(where: \.isSubscribed) }
-    /// Whether a listener may want keyspace events, even one that has yet to arrive.
+    /// Whether any listener may want keyspace events, including a listener that has not connected yet.
     var expectsEvents: Bool { early.events != nil || hasSubscriptions }
     /// Whether a listener has more events waiting than its next two polls can return.
     var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.replyBytes } }
 
-    /// Whether `stop` could give each listener that has subscribers the rest of its events. One that has not polled
-    /// again for a while is probably gone.
+    /// Whether `stop` could deliver the remaining events to each listener that has subscribers. A listener that has not
+    /// polled again for a while is probably gone, and is ignored.
     func isCaughtUp(now: UInt64) -> Bool {
         sessions.allSatisfy { session in
             guard session.isSubscribed else { return true }
@@ -96,7 +100,8 @@ final class Listeners {
 
     // MARK: Subscriptions
 
-    /// A late attempt must not undo a newer report, even one of its own batch, which it may not run to the end.
+    /// Applies a listener's report of its subscriptions, unless the report is outdated. A late attempt must not undo a
+    /// newer report, even a report in the same batch, because the attempt may not run the whole batch.
     func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
         let session = session(of: sender, now: now)
         guard position >= session.lastReport else { return }
@@ -116,8 +121,8 @@ final class Listeners {
 
     // MARK: Events
 
-    /// Matching here only saves traffic, because each listener matches again. When it could take long, listeners with
-    /// patterns get every message.
+    /// Queues messages for the subscribed listeners. Pattern matching here only saves traffic, because each listener
+    /// matches again. When matching could take long, listeners with patterns get every message.
     func publish(_ publications: [(channel: Bytes, message: Bytes)]) {
         var steps = 0
         for (channel, message) in publications {
@@ -173,7 +178,7 @@ final class Listeners {
     func responsePolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
-            // The last response of a leadership needs an open poll.
+            // Keep the poll open, because the last response of a leadership needs one.
             if session.events.isEmpty, host.isClosing { continue }
             if let end = session.requestedEnd, session.respondedAt == nil {
                 let follows = host.directlyFollows(end)
@@ -185,7 +190,8 @@ final class Listeners {
         }
     }
 
-    /// The early events include those that a new subscription has brought into the session already.
+    /// Starts the session with the early events. They replace the session's keyspace events, because they include any
+    /// events that a new subscription has already added.
     private func resume(_ session: Session, after end: LeadershipEnd) {
         guard let events = early.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
@@ -214,7 +220,7 @@ final class Listeners {
             now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
         }
         for session in ended {
-            // A new session of the same listener would repeat them.
+            // Discard the early events, because a new session of the same listener would deliver them again.
             if session.resumedEnd != nil { early.discard() }
             for name in session.patterns.keys { set(Topic(name, isPattern: true), clients: 0, in: session) }
             session.poll?.reply(.unknown)
@@ -223,7 +229,8 @@ final class Listeners {
         return Set(ended.map(\.sender))
     }
 
-    /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next.
+    /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next
+    ///   leader.
     func stop(at end: LeadershipEnd?) {
         for session in sessions where end != nil { respond(session, end: end) }
         for session in sessions { session.poll.take()?.reply(.refused(.notLeader(leader: nil))) }

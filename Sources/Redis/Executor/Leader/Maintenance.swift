@@ -2,7 +2,7 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// An executor's background jobs: it notices restores, reclaims deleted data and renews the scripts in use.
+/// An executor's background jobs, which detect restores, reclaim deleted data and renew the scripts in use.
 final class Maintenance {
     private let host: any ApplicationHost
     private let layout: KeyLayout
@@ -26,7 +26,8 @@ final class Maintenance {
     /// Starts the job that is due. Returns whether there was one.
     /// - Parameter onRestore: called with the root's record if a restore has changed it.
     func startDueJob(onRestore: @escaping (Bytes?) -> Void) -> Bool {
-        // Deletes of pending writes change the root, and the driver notices a restore during that time.
+        // Skip this check while a write set is stalled: deletes of pending writes change the root, and `WriteSetDriver`
+        // detects a restore during that time.
         if restores.isDue(now: host.now), writeSets.pending == nil {
             checkForRestore(onRestore)
         } else if replica.isComplete, reclaiming.isDue(now: host.now) {
@@ -39,14 +40,14 @@ final class Maintenance {
         return true
     }
 
-    /// Notes the work that a group commit leaves behind.
+    /// Records the background work that a group commit has created.
     func note(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
         reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
         renewals.add(keyspace.scriptsToRenew)
         if isWrite, keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
     }
 
-    /// Call after changes that may have added arbitrary reclaim tasks.
+    /// Restarts the reclaimer. Call this after changes that may have added arbitrary reclaim tasks.
     func restart() { reclaiming = ReclaimSchedule() }
 
     private func checkForRestore(_ onRestore: @escaping (Bytes?) -> Void) {

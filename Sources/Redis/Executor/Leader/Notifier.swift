@@ -18,10 +18,11 @@ final class Notifier {
     private var backlog: ArraySlice<Publication> = []
     private var backlogBytes: Int = 0
     private var hasGap = false
-    /// A gap only if `expired` events are on.
+    /// Whether expirations were missed. This is a gap only if `expired` events are enabled.
     private var hasLostExpirations = false
     private var droppedByHost: UInt64 = 0
-    /// The root's record, which the first group commit reads. Listeners report their subscriptions in one.
+    /// The root's record, which the first group commit reads. Even a listener's report of its subscriptions runs in a
+    /// group commit.
     var root: Bytes? {
         didSet { isRootKnown = true }
     }
@@ -34,24 +35,26 @@ final class Notifier {
     }
 
     var needsRoot: Bool { !isRootKnown && !expirations.isEmpty }
-    /// Whether events are waiting for their turn.
+    /// Whether events are waiting for delivery.
     var hasBacklog: Bool { !backlog.isEmpty }
 
-    /// Passes on the events that are held back, at the end of the leadership. Returns whether none is left.
+    /// Delivers the events that are held back, at the end of the leadership. Returns true if no events remain.
     func flush() -> Bool {
         publishExpirations(now: .max)
         deliver()
         return backlog.isEmpty && expirations.isEmpty
     }
 
-    /// The only call that is allowed while the worker thread owns the listeners.
+    /// Fetches the expirations from the host. This is the only method that may be called while the worker thread owns
+    /// the listeners.
     func collectExpirations(from host: any ApplicationHost) {
         let dropped = host.droppedExpirations
         if exchange(&droppedByHost, with: dropped) != dropped { hasLostExpirations = true }
         note(host.takeExpirations(tagged: layout.prefix))
     }
 
-    /// Call if a group commit may have taken effect. Its batches then get their responses without running again.
+    /// Records a gap. Call this if a group commit may have taken effect, because its batches then get their responses
+    /// without running again.
     func noteUnknownOutcome() { hasGap = true }
 
     /// Call if keys may have expired without the store noticing.
@@ -65,7 +68,8 @@ final class Notifier {
         }
     }
 
-    /// Call once a group commit is durable. The keys that its commands saw as expired are reported before its events.
+    /// Queues a group commit's publications, and must be called once it is durable. The keys that its commands saw as
+    /// expired are reported before its own events.
     func publishResults(of keyspace: Keyspace, now: UInt64) {
         let records: RecordSet = keyspace.records
         if !expirations.isEmpty, let events = ExpiryEvents(root: keyspace.initialRoot, layout: layout) {
@@ -75,7 +79,8 @@ final class Notifier {
                 if expiration.expiresAt <= records.now, isWritten || now >= heldUntil {
                     enqueue(expiration, events)
                 } else if !isWritten || records.writtenValue(of: expiration.key)?.expiresAt == expiration.expiresAt {
-                    // Any other record was replaced before it expired, as far as clients can tell.
+                    // Keep the expiration for later. In the other cases, clients saw the record replaced before it
+                    // expired.
                     later.append(expiration)
                 }
             }
@@ -88,7 +93,7 @@ final class Notifier {
         for publication in keyspace.outbox.publications { enqueue(publication) }
     }
 
-    /// Call between group commits.
+    /// Queues the events of expired keys. Call this between group commits.
     func publishExpirations(now: UInt64) {
         guard !expirations.isEmpty, now >= heldUntil, isRootKnown || !listeners.expectsEvents else { return }
         let expired: [Expiration] = takeExpirations()
@@ -96,7 +101,7 @@ final class Notifier {
         for expiration in expired { enqueue(expiration, events) }
     }
 
-    /// Passes on the next slice. Messages of PUBLISH wait only for the events before them.
+    /// Delivers the next slice. PUBLISH messages wait only for the events before them.
     func deliver() {
         if exchange(&hasLostExpirations, with: false), !isRootKnown || ExpiryEvents(root: root, layout: layout) != nil {
             hasGap = true

@@ -5,7 +5,7 @@ import KVOperations
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64
-        /// In milliseconds.
+        /// When the poll is rejected, in milliseconds.
         let due: UInt64
         var reply: ((ApplicationReply) -> Void)?
 
@@ -19,7 +19,7 @@ struct OpenPolls {
     /// The latest poll of each sender, oldest first.
     private var polls: [Poll] = []
 
-    /// Returns a replacement for `reply`, which does nothing after a rejection.
+    /// Tracks a poll. Returns a wrapper of `reply` that does nothing once the poll has been rejected.
     mutating func watch(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
         ApplicationReply
     ) -> Void {

@@ -2,8 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The records as they will be once the pending writes are applied. It serves one transaction, whose comparison of the
-/// root also covers the pending writes that it has read.
+/// The records as they will be once the pending writes are applied. A view serves one transaction, whose comparison of
+/// the root also covers the pending writes that were read.
 final class PendingView: RecordSource {
     private let pending: PendingWrites
     private let base: any RecordSource
@@ -18,11 +18,12 @@ final class PendingView: RecordSource {
         self.wall = wall
     }
 
-    /// For a key that has been read.
+    /// Whether the key has a pending write. Valid only for a key that has been read.
     func isPending(_ key: Key) -> Bool { write(of: key) != nil }
 
-    /// Keeps the marker in a transaction that changes the root, and notes the pending writes that it supersedes. An
-    /// uncommitted marker is rewritten with every write, so that a late transaction cannot commit it afterwards.
+    /// Returns the writes, adjusted to keep the marker if they change the root, and to record in the marker which
+    /// pending writes they supersede. An uncommitted marker is rewritten with every write, so that a late transaction
+    /// cannot commit it afterwards.
     func keepingMarker(in writes: [WriteSet.Write]) throws -> [WriteSet.Write] {
         var marker: WriteSetMarker = try loadRoot().marker
         let others: [WriteSet.Write] = writes.filter { $0.key != layout.root }
@@ -39,7 +40,7 @@ final class PendingView: RecordSource {
 
     func read(_ keys: [Key]) throws -> [Record?] {
         let (rootVersion, marker): (Version, WriteSetMarker) = try loadRoot()
-        // For WATCH, this version differs from that of every stored record and of every other write set.
+        // WATCH needs a version that differs from the version of every stored record and of every other write set.
         let version: Version = Version(ballot: Ballot(counter: 0, node: NodeID(0)), sequence: marker.id)
         return try zip(keys, base.read(keys)).map { key, record in
             if key == layout.root { return Record(key: key, version: rootVersion, value: marker.visibleRoot) }
@@ -68,7 +69,8 @@ final class PendingView: RecordSource {
         pending.write(of: key).flatMap { root?.marker.isPending(write: $0.index, of: $0.step) == true ? $0 : nil }
     }
 
-    /// It is read only once, so that the transaction compares the marker that all reads were based on.
+    /// Returns the root's marker. The root is read only once, so that the transaction compares the marker that all
+    /// reads were based on.
     private func loadRoot() throws -> (version: Version, marker: WriteSetMarker) {
         if let root { return root }
         guard let record = try base.read([layout.root]).first ?? nil,

@@ -12,7 +12,7 @@ final class PendingWrites {
     }
 
     let id: UInt64
-    /// In ascending order of keys. The current marker decides which of them are still pending.
+    /// The writes, sorted by key. The current marker decides which of them are still pending.
     private let writes: [Write]
     private let steps: Set<Int>
 
@@ -33,7 +33,7 @@ final class PendingWrites {
 
     func write(of key: Key) -> Write? { writes { $0 >= key }.first.flatMap { $0.key == key ? $0 : nil } }
 
-    /// The writes from the first key for which `isReached` holds.
+    /// The writes starting at the first key for which `isReached` returns true.
     func writes(from isReached: (Key) -> Bool) -> ArraySlice<Write> {
         var range: Range<Int> = writes.indices
         while !range.isEmpty {

@@ -6,20 +6,21 @@ struct ReclaimSchedule {
     /// The interval between idle scans. Even an empty scan sorts the partition's unflushed writes, and an idle scan
     /// finds only the tasks that a restore has written.
     private static let idleInterval: UInt64 = 60_000
-    /// After a failure, and between the checks of tasks that become due one after another.
+    /// The delay after a failure, and between the checks of tasks that become due one after another.
     private static let retryPause: UInt64 = 1_000
-    /// Together with the size of a step, this keeps deletes below the rate at which tombstones are purged.
+    /// The minimum delay between steps. Together with the size of a step, it keeps deletes below the rate at which
+    /// tombstones are purged.
     private static let shortestPause: UInt64 = 50
-    /// After a full disk has rejected a step, this many steps only delete, before the next one tries to write tasks
+    /// The number of delete-only steps after a full disk has rejected a step. The step after them tries to write tasks
     /// again.
     private static let stepsOnFullDisk = 20
 
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
     private var begunAt: UInt64 = 0
-    /// When a new task is due. A pass that is in progress may be past its key.
+    /// When a new task is due. A pass that is in progress may already be past the task's key.
     private var expectedAt = UInt64.max
-    /// No step starts before this.
+    /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0
     private var deletingSteps = 0
 
@@ -27,7 +28,8 @@ struct ReclaimSchedule {
 
     /// Notes the tasks that a transaction may have written.
     mutating func expectTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wall: UInt64) {
-        // After an unknown outcome the collection may still exist, and be renamed, so its pages have to stay.
+        // Accept the garbage only on success. After an unknown outcome the collection may still exist, and be renamed,
+        // so its pages must stay.
         if case .transacted(true, _) = outcome { reclaimer.unrecorded.add(keyspace.unrecordedGarbage) }
         guard let due = keyspace.earliestTask else { return }
         expectedAt = min(expectedAt, now + min(max(due - min(due, wall), Self.shortestPause), Self.idleInterval))
@@ -41,12 +43,12 @@ struct ReclaimSchedule {
         return reclaimer
     }
 
-    /// Call if a full disk has rejected the step.
+    /// Switches to delete-only steps. Call this if a full disk has rejected the step.
     mutating func retryWithDeletes(now: UInt64) {
         (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.shortestPause)
     }
 
-    /// Call once the step's deletes are committed.
+    /// Adopts the advanced reclaimer, and schedules the next step. Call this once the step's deletes are committed.
     mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wall: UInt64) {
         reclaimer = advanced
         pausedUntil = now + max(hasMore ? Self.shortestPause : Self.retryPause, 4 * (now - begunAt))

@@ -12,7 +12,8 @@ package final class RedisApplication: PartitionApplication {
         package init(makeEngine: @escaping @Sendable () -> (any ScriptEngine)?) { self.makeEngine = makeEngine }
     }
 
-    /// A longer message may have so many arguments that decoding it would stall the event loop.
+    /// The maximum size of a message that is decoded on the event loop. A longer message may have so many arguments
+    /// that decoding it would stall the loop.
     private static let inlineBytes: Int = 512 << 10
 
     private let host: any ApplicationHost
@@ -36,7 +37,7 @@ package final class RedisApplication: PartitionApplication {
         decodeOnWorker([request], isLocal: isLocal, reply: reply)
     }
 
-    /// Later messages may overtake this one, as they may on the network.
+    /// Joins and decodes a message on the worker thread. Later messages may overtake it, as they may on the network.
     private func decodeOnWorker(_ parts: [Bytes], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
         var (parts, message): ([Bytes], ListenerMessage?) = (parts, nil)
         host.offload { _ in

@@ -9,15 +9,16 @@ extension ClusterLevel {
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// Divides the memory budget of a request that was in flight when a leader failed, perhaps for lack of memory.
+    /// The divisor of the memory budget for a request that was in flight when a leader failed, perhaps for lack of
+    /// memory.
     private static let cautionFactor: Int = 8
-    /// Such a request also gets this multiple of its own size, which covers a record for each key that it names.
+    /// The multiple of its own size that such a request gets in addition, which covers a record for each of its keys.
     private static let argumentFactor: Int = 6
     private static let prefetchedSteps: Int = 256
 
     let keyspace: Keyspace
     let environment: Environment
-    /// Monotonic milliseconds.
+    /// The monotonic time in milliseconds.
     let now: UInt64
     /// The keys whose wait queue has changed.
     var targets: [WaitList.Target] = []
@@ -27,7 +28,7 @@ struct RequestRunner {
     var index = 0
     /// Whether a full disk may still accept pops, trims and acknowledgements.
     var triesRemovals = true
-    /// Whether the group commit has such a request, whose writes are more than deletes.
+    /// Whether the group commit has a pop, trim or acknowledgement that stores values on a full disk.
     private(set) var hasRemovals = false
 
     init(keyspace: Keyspace, environment: Environment, now: UInt64) {
@@ -143,7 +144,8 @@ struct RequestRunner {
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
     }
 
-    /// On the worker thread, each separate read is a round trip to the event loop.
+    /// Loads the first key of each step in one batch. On the worker thread, each separate read is a round trip to the
+    /// event loop.
     private func prefetch(_ steps: ArraySlice<Request.Step>, in database: Int) throws {
         var keys: [Key] = []
         for case .call(let call) in steps {
@@ -158,7 +160,7 @@ struct RequestRunner {
         _ context: CommandContext
     ) throws -> Response {
         let id = WaitList.ID(sender: sender, number: waiter.id)
-        // A stream that has entries is not ready for an XREAD that has seen them.
+        // Ignore XREAD's targets: a stream that has entries is not ready for an XREAD that has seen them.
         var vacated = environment.waitList.remove(id).filter(\.isContested)
         targets += vacated
         defer { vacatedTargets += vacated }

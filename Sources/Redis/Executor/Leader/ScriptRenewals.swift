@@ -3,13 +3,13 @@ import KVRedisCommands
 
 /// The scripts that commands have used, and whose records must get a later expiry. Times are in milliseconds.
 struct ScriptRenewals {
-    /// A script beyond this limit is renewed only if it is used again.
+    /// The maximum number of queued scripts. A script beyond this limit is renewed only if it is used again.
     private static let maximumScripts = 25_000
-    /// A step delays clients, so it ends at one of these sizes.
+    /// The limits of a step, which is kept short because it delays clients.
     private static let stepScripts = 100
     private static let stepBytes = 1 << 20
     private static let stepPause: UInt64 = 50
-    /// A full disk rejects renewals.
+    /// The delay after a failed step, for example because a full disk rejected the renewals.
     private static let retryPause: UInt64 = 1_000
 
     private var keys: Set<Key> = []

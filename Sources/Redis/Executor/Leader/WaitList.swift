@@ -14,10 +14,10 @@ struct WaitList {
         let database: Int
         let key: Bytes
         let type: ValueType
-        /// Each consumer group of a stream has its own wait queue.
+        /// The consumer group, if any. Each consumer group of a stream has its own wait queue.
         var group: Bytes?
 
-        /// Whether its waiters compete for elements. Those of XREAD do not.
+        /// Whether the target's waiters compete for elements. XREAD waiters do not.
         var isContested: Bool { type != .stream || group != nil }
 
         fileprivate var withoutGroup: Target { Target(database: database, key: key, type: type) }
@@ -35,22 +35,22 @@ struct WaitList {
         var targets: [Target]
         let charge: WaitQuota.Charge
         var wokenAt: UInt64?
-        /// A cancelled waiter is still in some wait queues, because leaving all of them takes several turns.
+        /// Whether the waiter is cancelled but still in some wait queues, because removing it from all of them takes
+        /// several turns of the event loop.
         var isCancelled: Bool = false
     }
 
     private struct Place {
         let ticket: UInt64
         let id: ID
-        /// Whether an element of this queue's key is meant for this waiter, which has therefore been woken.
+        /// Whether an element of this queue's key is reserved for this waiter, which has therefore been woken.
         var isClaim: Bool = false
     }
 
-    /// A woken client that has not tried within this many milliseconds stops holding up other waiters. It keeps its
-    /// ticket.
+    /// How many milliseconds a woken client has to retry before it stops holding up other waiters. It keeps its ticket.
     private static let claimMilliseconds: UInt64 = 1_000
-    /// Cancelled waiters with many keys leave this many wait queues in each interval, so that the event loop stays
-    /// free.
+    /// The rate limit for removing cancelled waiters with many keys from wait queues, which keeps the event loop
+    /// responsive.
     private static let removals: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
@@ -58,7 +58,7 @@ struct WaitList {
     private var queues: [Target: [Place]] = [:]
     /// The wait queues of each stream's consumer groups.
     private var groupQueues: [Target: Set<Target>] = [:]
-    /// When the key of such a queue expires, in milliseconds since 1970.
+    /// When the stream of each consumer group's queue expires, in milliseconds since 1970.
     private var expiries: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
     private var quota: WaitQuota = WaitQuota()
@@ -66,7 +66,7 @@ struct WaitList {
 
     var isEmpty: Bool { waiters.isEmpty }
 
-    /// Tickets follow the wall clock, so that the order survives a change of leader.
+    /// Returns a new queue position. Tickets follow the wall clock, so that the order survives a change of leader.
     mutating func newTicket(wall: UInt64) -> UInt64 {
         lastTicket = max(lastTicket &+ 1, wall << 16)
         return lastTicket
@@ -85,12 +85,13 @@ struct WaitList {
         return [written] + sorted(groups)
     }
 
-    /// - Parameter wall: 0 for never.
+    /// - Parameter wall: the key's expiry time; 0 for never.
     mutating func noteExpiry(of target: Target, at wall: UInt64) {
         expiries[target] = wall == 0 || queues[target] == nil ? nil : wall
     }
 
-    /// The readers of a group must get an error when its key expires, which no command reports.
+    /// The consumer group queues whose stream has expired. Their readers must get an error, and no command reports the
+    /// expiry.
     func expired(wall: UInt64) -> [Target] { sorted(expiries.filter { $0.value <= wall }.keys) }
 
     private func sorted(_ targets: some Sequence<Target>) -> [Target] {
@@ -115,7 +116,7 @@ struct WaitList {
         }
     }
 
-    /// Returns the waiter's targets.
+    /// Removes a waiter, and returns its targets.
     @discardableResult
     mutating func remove(_ id: ID) -> [Target] {
         guard let waiter = waiters.removeValue(forKey: id) else { return [] }
@@ -140,21 +141,22 @@ struct WaitList {
         expiries[target] = nil
     }
 
-    /// Returns those of the first `count` waiters that were not woken yet.
+    /// Wakes the target's first `count` waiters. Returns the waiters that were not already woken.
     mutating func wake(_ target: Target, count: Int, now: UInt64) -> [ID] {
         let indices: [Int] =
             queues[target].map { queue in queue.indices.prefix(count).filter { !queue[$0].isClaim } } ?? []
         return indices.compactMap { claim(target, at: $0, now: now) }
     }
 
-    /// Returns the waiters that were not woken yet, in order of arrival. Its cost does not depend on their keys.
+    /// Wakes all waiters, and returns the ones that were not already woken, in order of arrival. The cost does not
+    /// depend on the number of their keys.
     mutating func wakeAll(now: UInt64) -> [ID] {
         let asleep: [(ticket: UInt64, id: ID)] = waiters.compactMap { $1.wokenAt == nil ? ($1.ticket, $0) : nil }
         for (_, id) in asleep { waiters[id]?.wokenAt = now }
         return asleep.sorted { $0 < $1 }.map(\.id)
     }
 
-    /// Returns the waiter unless it was already woken.
+    /// Reserves an element for the waiter at `index`. Returns the waiter unless it was already woken.
     private mutating func claim(_ target: Target, at index: Int, now: UInt64) -> ID? {
         queues[target]?[index].isClaim = true
         guard let id = queues[target]?[index].id, waiters[id]?.wokenAt == nil else { return nil }
@@ -162,9 +164,9 @@ struct WaitList {
         return id
     }
 
-    /// Removes waiters that will not try again. Returns those that are woken in their place.
+    /// Removes waiters that will not retry. Returns the waiters that are woken in their place.
     ///
-    /// `abandoned` returns a waiter with many keys until this has removed it completely.
+    /// A waiter with many keys may need several calls. `abandoned` keeps returning it until it is removed completely.
     mutating func cancel(_ ids: [ID], now: UInt64) -> [ID] {
         if now >= allowance.until { allowance = (Self.removals.count, now + Self.removals.milliseconds) }
         var vacated: [Target] = []
@@ -182,7 +184,7 @@ struct WaitList {
         }
     }
 
-    /// The waiters of these senders, those that were woken too long ago, and those that are partly cancelled.
+    /// The waiters that belong to these senders, were woken too long ago, or are partly cancelled.
     func abandoned(by senders: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
             let isLate = waiter.wokenAt.map { now >= $0 + Self.claimMilliseconds } ?? false

@@ -7,7 +7,8 @@ struct WaitQuota {
         fileprivate let bytes: Int
         fileprivate let isReadOnly: Bool
 
-        /// Such a command is never rejected. The limit on connections bounds their number.
+        /// Whether the command is too small to be charged, and so is never rejected. The limit on connections bounds
+        /// the number of such commands.
         var isExempt: Bool { bytes == 0 }
     }
 

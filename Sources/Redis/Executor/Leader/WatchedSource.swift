@@ -2,7 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Ends work on the worker thread that was cancelled or has run out of time, even if it reads nothing more.
+/// A source that aborts work on the worker thread once the work is cancelled or times out, even if it does no further
+/// reads.
 final class WatchedSource: RecordSource {
     /// How many milliseconds a read-only token's request may delay writes, which time out after 1.5 s by default.
     static let readOnlyLimit: UInt64 = 1_000
@@ -21,7 +22,7 @@ final class WatchedSource: RecordSource {
         source.continueOnWorker(with: reader)
     }
 
-    /// Runs one request.
+    /// Runs one request. With `isLimited`, `readOnlyLimit` applies to it on the worker thread.
     func run<Result>(isLimited: Bool, _ request: () throws -> Result) rethrows -> Result {
         if isLimited, worker != nil { deadline = milliseconds + Self.readOnlyLimit }
         defer { deadline = nil }

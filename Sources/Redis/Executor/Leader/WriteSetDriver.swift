@@ -2,20 +2,20 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Takes the database from a `LargeCommit`, or from a marker that another leader has left, back to a plain root. The
-/// executor calls `prepare` on the worker thread, submits the transaction, and passes its outcome to `finish`. Times
-/// are in milliseconds.
+/// Finishes or aborts a `LargeCommit`, or the write set of a marker that another leader has left, until the database
+/// has a plain root again. The executor calls `prepare` on the worker thread, submits the transaction, and passes its
+/// outcome to `finish`. Times are in milliseconds.
 final class WriteSetDriver {
     private enum State {
         case idle
         case committing(LargeCommit)
         /// The root has to be read.
         case needsRootRead
-        /// A transaction has to show whether a part is really corrupt, or only this replica's copy of it.
+        /// A transaction must show whether a part is really corrupt, or only this replica's copy of the part.
         case verifyingCorruption(root: Version)
         /// The next transaction applies a step, or aborts a write set that is not committed.
         case applying(WriteSetMarker, Version)
-        /// A full disk has rejected that transaction.
+        /// A full disk has rejected the transaction of `applying`.
         case rejected(WriteSetMarker)
         /// Commands run on top of `pending` until the next attempt.
         case stalled
@@ -26,7 +26,7 @@ final class WriteSetDriver {
     private static let retryPause: UInt64 = 20
     private static let stallPause: UInt64 = 1_000
 
-    /// Set from the first rejection by a full disk until the write set has ended.
+    /// The writes that wait for disk space. Set from the first rejection by a full disk until the write set has ended.
     private(set) var pending: PendingWrites?
     /// The version of a marker whose write set cannot be finished. Commands report it as a corrupt root.
     private(set) var corruptRoot: Version?
@@ -55,7 +55,8 @@ final class WriteSetDriver {
         (state, pausedUntil, progressedAt) = (.committing(commit), 0, now)
     }
 
-    /// Call if a read of the root has found an unexpected marker, or none in place of the expected one.
+    /// Makes the driver read the root again. Call this if a read of the root has found an unexpected marker, or has not
+    /// found the expected marker.
     func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.needsRootRead, 0, now) }
 
     /// The outcome of the `LargeCommit`. A success is held back until HTTP clients see the writes too.
@@ -76,7 +77,8 @@ final class WriteSetDriver {
         }
     }
 
-    /// A slow backend can take longer than `patience` to free capacity for the next transaction.
+    /// Counts a backend flush as progress. A slow backend can take longer than `patience` to free capacity for the next
+    /// transaction.
     func noteFlush(now: UInt64) { progressedAt = now }
 
     /// - Parameter result: `nil` if there was no transaction.
@@ -119,7 +121,8 @@ final class WriteSetDriver {
 
     private func reset() { (state, writeSet, pending) = (.idle, nil, nil) }
 
-    /// The root may be stale. Each transaction compares it, including those of the commands after a `reset`.
+    /// Reads the root, and prepares the next transaction for its marker. The root may be stale, which is safe because
+    /// each transaction compares it, including the commands' transactions after a `reset`.
     private func inspect(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
         guard let root = try source.read([layout.root]).first ?? nil, root.version != corruptRoot,
             let marker = root.value.flatMap(WriteSetMarker.init(stored:))
@@ -156,8 +159,8 @@ final class WriteSetDriver {
         return Transaction(tests: tests, writes: [rest.write(in: layout)] + applied + parts)
     }
 
-    /// A full disk accepts a step whose values have all been deleted since, and applying it frees the space of its
-    /// parts.
+    /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since: a full
+    /// disk accepts that step, and applying it frees the space of its parts.
     private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
         guard pending != nil else { return marker.steps.first }
         let needsNoSpace: (WriteSet.Write) -> Bool = { write in
@@ -171,7 +174,7 @@ final class WriteSetDriver {
         let hasStalled: Bool = pending != nil
         return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
             guard marker.isPending(write: index, of: step) else { return nil }
-            // No command deletes an expired value, so a full disk would keep rejecting its step.
+            // Turn an expired value into a delete. No command deletes it, so a full disk would keep rejecting its step.
             return hasStalled && write.value?.isLive(at: wall) == false ? (write.key, nil) : write
         }
     }

@@ -50,7 +50,8 @@ extension ByteReader {
         return number
     }
 
-    /// A newer listener may know commands that this node does not. They get the usual error.
+    /// Decodes a command. A newer listener may send commands that this node does not support, which get the usual
+    /// error.
     fileprivate mutating func step(_ version: ProtocolVersion) throws -> Request.Step {
         let arguments = try arguments()
         do {

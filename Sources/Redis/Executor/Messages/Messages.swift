@@ -1,26 +1,27 @@
 import KVOperations
 import KVRedisCommands
 
-/// Requests from one listener, which the executor runs in order. It may stop early, and responds to those it ran.
+/// Requests from one listener, which the executor runs in order. The executor may stop early, and responds to the
+/// requests that it ran.
 struct Batch: Sendable {
     enum Mode: UInt8 {
         case reads = 0
         /// Writes a deduplication record if it writes data.
         case writes = 1
-        /// A further attempt. It always writes a deduplication record, so that an earlier attempt cannot take effect
-        /// afterwards.
+        /// A resend. It always writes a deduplication record, so that an earlier attempt cannot take effect afterwards.
         case repeated = 2
-        /// For a full disk, which has no space for a deduplication record. It only removes data, and is never resent.
+        /// A batch for a full disk, which has no space for a deduplication record. It only removes data, and is never
+        /// resent.
         case deletes = 3
         /// The first attempt after an abandoned batch. It also always writes a deduplication record, but never depends
-        /// on one.
+        /// on an earlier record.
         case fencing = 4
 
         var needsRecord: Bool { self == .repeated || self == .fencing }
     }
 
     var mode: Mode
-    /// Increases with each batch of the sender, and is the same for all attempts.
+    /// The batch number. It increases with each batch of the sender, and is the same for all attempts.
     var number: UInt64
     /// When the first attempt was made, in milliseconds since 1970.
     var sentAt: UInt64
@@ -30,24 +31,26 @@ struct Batch: Sendable {
 
 /// A listener's long poll for events.
 struct Poll: Sendable {
-    /// The executor's state for this sender: its waiters, subscriptions and events. 0 if there is none yet.
+    /// The ID of the session, which is the executor's state for this sender: its waiters, subscriptions and events. 0
+    /// if there is no session yet.
     var session: UInt64
-    /// The number of that session's events that have arrived.
+    /// The number of that session's events that the listener has received.
     var received: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
-    /// Requests all keyspace events after this leadership, which its last reply identified. The listener repeats it
-    /// until it has reported its subscriptions.
+    /// The end of the previous leadership, as identified by its last reply. It requests all keyspace events since then.
+    /// The listener repeats this field until it has reported its subscriptions.
     var resumesAfter: LeadershipEnd?
 }
 
-/// A piece of an encoded `ListenerMessage`. The response to the last one is that of the whole message.
+/// A part of an encoded `ListenerMessage`. The response to the last part is the response to the whole message.
 struct MessagePart: Sendable {
     static let maximumBytes: Int = 2 << 20
-    /// Enough for the largest request with its watches and the rest of its pipeline.
+    /// The maximum number of parts, which is enough for the largest request with its watches and the rest of its
+    /// pipeline.
     static let maximumCount: Int = 96
 
-    /// Increases with each message of the sender.
+    /// The upload's ID, which increases with each divided message of the sender.
     var upload: UInt64
     var isRead: Bool
     var index: Int
@@ -60,16 +63,16 @@ struct ListenerMessage: Sendable {
     enum Body: Sendable {
         case batch(Batch)
         case poll(Poll)
-        /// Requests the executor's `Activity`. Only from `ClusterLevel.largeCommits` on.
+        /// Requests the executor's `Activity`. Needs `ClusterLevel.largeCommits`.
         case probe
-        /// Also only from that level on.
+        /// A part of a long message. Needs `ClusterLevel.largeCommits`.
         case part(MessagePart)
     }
 
     var database: String
-    /// Random for each listener and process.
+    /// The listener's ID, which is random for each listener and process.
     var sender: UInt64
-    /// Blocking commands whose clients have left.
+    /// The IDs of blocking commands whose clients have left.
     var cancelledWaiters: [UInt64]
     var body: Body
 }
@@ -89,29 +92,32 @@ enum Event: Hashable, Sendable {
     case wake(waiter: UInt64)
     case message(channel: Bytes, Bytes)
 
-    /// Keyspace events are missing. Waiters are numbered from 1, so a listener of an earlier release ignores it.
+    /// Reports that keyspace events are missing. Waiters are numbered from 1, so a listener of an earlier release
+    /// ignores this event.
     static let gap = Event.wake(waiter: 0)
 
     var bytes: Int { if case .message(let channel, let text) = self { channel.count + text.count + 64 } else { 16 } }
 }
 
 struct PollReply: Sendable {
-    /// If this differs from the poll's, the listener must register its waiters and subscriptions again.
+    /// The session's ID. If it differs from the ID in the poll, the listener must register its waiters and
+    /// subscriptions again.
     var session: UInt64
-    /// The number of the session's events before these.
+    /// The number of the session's events that precede `events`.
     var offset: UInt64
     var events: [Event]
     var listeners: [ListenerAddress]
     /// Whether the session begins with all keyspace events after the poll's `resumesAfter`.
     var isResumed = false
-    /// Set in the last reply of a leadership, if the session has now had all its events.
+    /// The end of the leadership. It is set in the leadership's last reply, if the session has now received all its
+    /// events.
     var end: LeadershipEnd?
 }
 
 /// A listener that has polled recently.
 package struct ListenerAddress: Hashable, Sendable {
-    /// `host:port`.
+    /// The listener's `host:port`.
     package var address: String
-    /// Whether it runs on the leader of the database's partition.
+    /// Whether the listener runs on the leader of the database's partition.
     package var isAtLeader: Bool
 }

@@ -13,13 +13,13 @@ package struct Request: Sendable {
             self.arguments = arguments
         }
 
-        /// For the commands that clients cannot name.
+        /// Creates a call of an internal command, which clients cannot invoke by name.
         package init(_ command: Command, _ arguments: [Bytes]) {
             self.command = command
             self.arguments = arguments
         }
 
-        /// Its approximate size in memory.
+        /// The call's approximate size in memory.
         package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
     }
 
@@ -32,7 +32,7 @@ package struct Request: Sendable {
     package struct Watch: Hashable, Sendable {
         package let database: Int
         package let key: Bytes
-        /// `nil` if the key was absent.
+        /// The key's version at the WATCH; `nil` if the key was absent.
         package let version: Version?
 
         package init(database: Int, key: Bytes, version: Version?) {
@@ -49,16 +49,16 @@ package struct Request: Sendable {
         case watch([Bytes])
         /// Sets the number of the sender's clients that subscribe to each topic.
         case subscribe([(topic: Topic, clients: Int)])
-        /// Needs no execution: it was rejected, or its client has stopped waiting.
+        /// A request that needs no execution, because it was rejected or its client has stopped waiting.
         case responded(Bytes)
     }
 
     /// Identifies a blocking command across its attempts.
     package struct Waiter: Hashable, Sendable {
         var id: UInt64
-        /// Its place in line, once it has blocked.
+        /// The command's position in the wait queue, once it has blocked.
         var ticket: UInt64?
-        /// The attempt after the timeout, which neither blocks nor yields to earlier clients.
+        /// Whether this is the final attempt after the timeout, which neither blocks nor yields to earlier clients.
         var isLast = false
     }
 
@@ -67,9 +67,9 @@ package struct Request: Sendable {
     package var version: ProtocolVersion
     /// Whether the client's token permits writes.
     package var isWritePermitted: Bool
-    /// Whether the client has turned its replies off. Only the listener uses it.
+    /// Whether the client has turned its replies off. Only the listener uses this flag.
     package var isSilent = false
-    /// Whether a leader has failed while it had this request. Only from `ClusterLevel.cautiousResends` on.
+    /// Whether a leader has failed while it had this request. Needs `ClusterLevel.cautiousResends`.
     var hasLostLeader = false
     var waiter: Waiter?
     var resumePosition: Bytes?
@@ -81,15 +81,16 @@ package struct Request: Sendable {
         self.isWritePermitted = isWritePermitted
     }
 
-    /// The scripts of a read-only token count as reads, so that they do not queue in front of writes.
+    /// Whether the request may write. The scripts of a read-only token count as reads, so that they do not queue in
+    /// front of writes.
     package var mayWrite: Bool { isWritePermitted && contains { $0.command.mayWrite } }
 
     package var isBlocking: Bool {
         if case .call(let call) = body { call.command.flags.contains(.blocking) } else { false }
     }
 
-    /// Whether it must be submitted without other requests, because it may take several attempts or needs a state
-    /// without uncommitted writes.
+    /// Whether the request must be submitted without other requests, because it may take several attempts or needs a
+    /// state without uncommitted writes.
     package var mustBeSubmittedAlone: Bool {
         switch body {
         case .call(let call): call.command.flags.contains(.blocking) || call.command.flags.contains(.incremental)
@@ -98,7 +99,7 @@ package struct Request: Sendable {
         }
     }
 
-    /// Its approximate size in memory.
+    /// The request's approximate size in memory.
     package var bytes: Int {
         switch body {
         case .call(let call): call.bytes
@@ -115,7 +116,7 @@ package struct Request: Sendable {
         }
     }
 
-    /// Whether it may take too long for the node's event loop.
+    /// Whether the request may take too long for the node's event loop.
     var isLong: Bool {
         if case .transaction(let steps, let watches) = body, steps.count > 128 || watches.count > 1_024 { return true }
         if case .watch(let keys) = body { return keys.count > 1_024 }
@@ -139,12 +140,12 @@ package struct Request: Sendable {
 /// The result of a request. Replies are encoded for the client.
 package enum Response: Hashable, Sendable {
     case reply(Bytes)
-    /// A transaction that has selected another database.
+    /// The reply to a transaction that has selected another database.
     case selected(Bytes, database: Int)
     case versions([Version?])
     /// Part of the reply to an incremental command: a number, or that many encoded elements.
     case partial(count: Int, elements: Bytes?, next: Bytes?)
-    /// The request was queued in this session. The timeout is in milliseconds; 0 means forever.
+    /// The request has blocked in this session. The timeout is in milliseconds; 0 means forever.
     case blocked(session: UInt64, ticket: UInt64, timeout: UInt64, retry: [Bytes]?)
     /// The response to a request whose scripts have flushed databases.
     indirect case flushed(Flushes, Response)

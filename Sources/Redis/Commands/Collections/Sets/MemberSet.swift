@@ -26,7 +26,7 @@ final class MemberSet {
 
     func rank(of member: Bytes) throws -> Int? { try tree.rank(of: member) }
 
-    /// In byte order.
+    /// The members at `ranks`, or all members, in byte order.
     func members(in ranks: Range<Int>? = nil) throws -> [Bytes] { try tree.items(in: ranks ?? tree.ranks).map(\.key) }
 
     /// Visits the members in byte order until `body` returns false. See `Tree.forEach`.
@@ -78,7 +78,7 @@ final class MemberSet {
         return ranks.map { all[$0] }
     }
 
-    /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
+    /// Saves the set only if it changed, so that a no-op does not abort transactions that watch the key.
     func save(event: String) throws {
         if isChanged { try collection.save(event: event) }
     }

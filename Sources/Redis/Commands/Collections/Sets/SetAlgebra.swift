@@ -7,7 +7,7 @@ enum SetAlgebra {
         + forms(of: "sinter") { try intersection($0, $1, limit: .max) }
         + [Command("sintercard", -3, .long, keys: .counted(at: 1), intersectionCount)]
 
-    /// The command that returns the result, and the one that stores it.
+    /// Returns the operation's two commands: one replies with the result, and the other stores it.
     private static func forms(of name: String, _ operation: @escaping Operation) -> [Command] {
         [
             Command(name, -2, .long, keys: .all) { arguments, context in
@@ -28,7 +28,7 @@ enum SetAlgebra {
     }
 
     private static func union(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
-        // The array consists of sorted runs, and so sorts several times faster than the hash table would.
+        // `members` consists of sorted runs, so it sorts several times faster than the contents of `seen` would.
         var (seen, members): (Set<Bytes>, [Bytes]) = ([], [])
         for set in try open(keys, context) {
             try set.forEach { member in

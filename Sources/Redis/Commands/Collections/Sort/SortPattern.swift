@@ -1,10 +1,10 @@
 /// The argument of BY or GET, which maps an element to a string key or a hash field.
 enum SortPattern {
-    /// `#`.
+    /// The pattern `#`, which maps an element to itself.
     case element
     /// A pattern without `*`, which matches nothing.
     case constant
-    /// The element replaces the first `*`, and `->` after that names a field.
+    /// A pattern with `*`. The element replaces the first `*`, and a later `->` introduces a hash field.
     case key(prefix: Bytes, suffix: Bytes, field: Bytes?)
 
     init(_ pattern: Bytes) {
@@ -23,15 +23,16 @@ enum SortPattern {
     var readsKeys: Bool { if case .key = self { true } else { false } }
 }
 
-/// Resolves the patterns of one SORT. A list may repeat an element, so the limit on bytes read does not bound this
-/// work, and it is counted here.
+/// Resolves the patterns of one SORT. A list may repeat an element, so the limit on bytes read does not bound the
+/// lookups. This type therefore counts their bytes itself.
 struct SortLookup {
     private let context: CommandContext
     private var bytes = 0
 
     init(_ context: CommandContext) { self.context = context }
 
-    /// `nil` if the key or field is missing, or the key has another type.
+    /// Looks up the pattern's value for an element. Returns `nil` if the key or field is missing, or the key has
+    /// another type.
     mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
         try context.budget.spend(Work.value)
         switch pattern {

@@ -23,7 +23,8 @@ enum ScoreCoding {
     static let length = 8
     private static let signBit: UInt64 = 1 << 63
 
-    /// Negative zero is stored as zero, because the two are equal scores.
+    /// Maps a score to an integer with the same order. Negative zero is stored as zero, because the two are equal
+    /// scores.
     static func code(of score: Double) -> UInt64 {
         score < 0 ? ~score.bitPattern : score.bitPattern | signBit
     }
@@ -36,7 +37,7 @@ enum ScoreCoding {
         return bytes
     }
 
-    /// The score at the start of the bytes; `nil` if there is none.
+    /// Decodes the score at the start of `bytes`. Returns `nil` if they are too short or encode NaN.
     static func score(in bytes: Bytes) -> Double? {
         var reader = ByteReader(bytes)
         guard let code = try? reader.fixed() else { return nil }

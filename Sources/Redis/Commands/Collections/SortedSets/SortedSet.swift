@@ -3,7 +3,7 @@
 /// Tree 0 maps each member to its score. The keys of tree 1 are the score followed by the member, and its values are
 /// empty. `ScoreCoding` defines the bytes of a score. This format is permanent.
 final class SortedSet {
-    /// The raw value is the tree's index.
+    /// The sort order of one of the two trees. The raw value is the tree's index.
     enum Order: Int {
         case member = 0
         case score = 1
@@ -40,18 +40,19 @@ final class SortedSet {
 
     func score(of member: Bytes) throws -> Double? { try tree(.member).get(member).map(score(in:)) }
 
-    /// - Parameter element: one that the set contains.
+    /// - Parameter element: must be in the set.
     func rank(of element: ScoredMember) throws -> Int {
         guard let rank = try tree(.score).rank(of: element.scoreKey) else { throw CommandError.corrupt(key) }
         return rank
     }
 
-    /// The number of elements with a lower score, and optionally with the same.
+    /// The number of elements whose score is less than `score`, or with `orEqual`, at most `score`.
     func count(below score: Double, orEqual: Bool) throws -> Int {
         try tree(.score).search(ScoreCoding.bytes(ScoreCoding.code(of: score) + (orEqual ? 1 : 0))).rank
     }
 
-    /// The number of members that sort before this one, optionally including itself.
+    /// The number of members that sort before `member`. With `orEqual`, the count includes `member` if it is in the
+    /// set.
     func count(before member: Bytes, orEqual: Bool) throws -> Int {
         let (rank, isFound) = try tree(.member).search(member)
         return rank + (isFound && orEqual ? 1 : 0)
@@ -82,7 +83,7 @@ final class SortedSet {
         try tree(.member).randomItems(wanted).map { try element($0, of: .member) }
     }
 
-    /// Iterates by member, because a member whose score changes must not be missed.
+    /// Runs one call of ZSCAN. It iterates in member order, because a member whose score changes must not be missed.
     func scan(_ options: ScanOptions) throws -> (elements: [ScoredMember], next: Bytes?) {
         let (items, next) = try tree(.member).scan(options)
         return (try items.map { try element($0, of: .member) }, next)
@@ -124,7 +125,7 @@ final class SortedSet {
         try tree(order).remove(ranks: ranks)
     }
 
-    /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
+    /// Saves the set only if it changed, so that a no-op does not abort transactions that watch the key.
     func save(event: String) throws {
         if isChanged { try collection.save(event: event) }
     }

@@ -20,7 +20,8 @@ enum SortedSetAlgebra {
         case min
         case max
 
-        /// Opposite infinities add up to zero, and MIN and MAX ignore a `score` that is NaN.
+        /// Adds `score` to the aggregate. Opposite infinities sum to zero, and MIN and MAX ignore a `score` that is
+        /// NaN.
         func combine(_ total: Double, _ score: Double) -> Double {
             switch self {
             case .sum: (total + score).isNaN ? 0 : total + score
@@ -59,7 +60,8 @@ enum SortedSetAlgebra {
             }
         }
 
-        /// In member order, with weighted scores, until `body` returns false. An infinity multiplied by zero is zero.
+        /// Visits the elements in member order, with weighted scores, until `body` returns false. An infinity
+        /// multiplied by zero is zero.
         func forEach(_ body: (ScoredMember) throws -> Bool) throws {
             switch source {
             case .set(let set): try set.forEach { try body(ScoredMember(member: $0, score: weight)) }
@@ -74,10 +76,11 @@ enum SortedSetAlgebra {
     private struct Query {
         private var inputs: [Input] = []
         private var aggregate = Aggregate.sum
-        /// 0 for no limit.
+        /// The LIMIT of ZINTERCARD; 0 for no limit.
         private var limit = 0
         private(set) var withScores = false
-        /// A key may be repeated with different weights, so the limit on bytes read does not bound the work.
+        /// The bytes of the members visited so far. A key may be repeated with different weights, so the limit on bytes
+        /// read does not bound the work.
         private var visitedBytes = 0
         private let maximumBytes: Int
         private let budget: RequestBudget
@@ -119,7 +122,7 @@ enum SortedSetAlgebra {
             if operation != .difference { inputs.sort { $0.count < $1.count } }
         }
 
-        /// The result in the order of a sorted set.
+        /// Computes the result, sorted by score and then by member.
         mutating func run(_ operation: Operation) throws -> [ScoredMember] {
             switch operation {
             case .difference: try difference().sorted(within: budget)
@@ -201,7 +204,7 @@ enum SortedSetAlgebra {
         }
     }
 
-    /// The command that returns the result, and the one that stores it.
+    /// Returns the operation's two commands: one replies with the result, and the other stores it.
     private static func forms(of operation: Operation) -> [Command] {
         [
             Command(operation.rawValue, -3, .long, keys: .counted(at: 1)) { arguments, context in

@@ -59,7 +59,7 @@ enum SortedSetRange {
     /// The order to which `ranks` refers. Redis defines lex ranges only for equal scores, where both orders agree.
     var order: SortedSet.Order { if case .lex = self { .member } else { .score } }
 
-    /// O(log n).
+    /// The ranks of the elements in the range. Takes O(log n).
     func ranks(in set: SortedSet) throws -> Range<Int> {
         let start: Int
         let end: Int

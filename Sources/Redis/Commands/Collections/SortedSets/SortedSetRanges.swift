@@ -22,7 +22,7 @@ enum SortedSetRanges {
         private let range: SortedSetRange
         private var isReversed: Bool
         private var offset: Int64 = 0
-        /// Negative for no limit.
+        /// The count of the LIMIT option; negative for no limit.
         private var limit: Int64 = -1
         private var withScores = false
 
@@ -51,7 +51,7 @@ enum SortedSetRanges {
             range = try SortedSetRange(kind ?? .rank, from: lower, to: upper)
         }
 
-        /// In ascending order.
+        /// The selected elements, in ascending order.
         func elements(of set: SortedSet) throws -> [ScoredMember] {
             try set.elements(in: ranks(in: set), by: range.order)
         }

@@ -1,11 +1,11 @@
 /// A consumer group of an open stream. Changes go to the stream's `GroupTree`, and persist once the stream is saved.
 final class ConsumerGroup {
-    /// Times are in milliseconds since 1970.
+    /// A consumer of the group. Times are in milliseconds since 1970.
     struct Consumer {
         let name: Bytes
         let number: Int
         var seenAt: UInt64
-        /// When it last received an entry; 0 for never.
+        /// When the consumer last received an entry; 0 for never.
         var activeAt: UInt64 = 0
     }
 
@@ -20,7 +20,8 @@ final class ConsumerGroup {
         func idleTime(now: UInt64) -> Int64 { Int64(clamping: now - min(deliveredAt, now)) }
     }
 
-    /// An attempt that finds nothing is recorded only this often, so that polling is not a stream of durable writes.
+    /// The minimum interval, in milliseconds, between recorded attempts that find nothing, so that polling does not
+    /// cause constant durable writes.
     private static let seenInterval: UInt64 = 1_000
 
     let stream: EntryStream
@@ -33,13 +34,13 @@ final class ConsumerGroup {
     private var items: GroupTree { stream.groupTree }
     private var tree: Tree { items.tree }
 
-    /// `nil` if the stream has no such group.
+    /// Opens an existing group. Returns `nil` if the stream has no such group.
     convenience init?(_ name: Bytes, of stream: EntryStream) throws {
         guard let stored = try stream.groupTree.tree.get(GroupTree.groupPrefix + name) else { return nil }
         try self.init(name, stored: stored, of: stream)
     }
 
-    /// The group is not stored until `move` is called.
+    /// Creates a group, which is not stored until `move` is called.
     init(creating name: Bytes, of stream: EntryStream) throws {
         try stream.groupTree.tree.store.keyspace.checkLength(name.count)
         self.stream = stream
@@ -58,7 +59,7 @@ final class ConsumerGroup {
         entriesRead = fields.read == 0 ? nil : Int64(bitPattern: fields.read - 1)
     }
 
-    /// In the order of their names.
+    /// The stream's groups, sorted by name.
     static func all(of stream: EntryStream) throws -> [ConsumerGroup] {
         try stream.groupTree.tree.items(in: stream.groupTree.ranks(under: GroupTree.groupPrefix)).map {
             try ConsumerGroup(Array($0.key.dropFirst()), stored: $0.value, of: stream)
@@ -77,7 +78,8 @@ final class ConsumerGroup {
         try put(GroupTree.groupPrefix + name, value)
     }
 
-    /// O(log n): the group's other items are unreachable without its number, and are removed in steps.
+    /// Removes the group in O(log n). Its other items are unreachable without its number, and are removed
+    /// incrementally.
     func destroy() throws {
         try tree.remove(GroupTree.groupPrefix + name)
         stream.discardItems(ofGroup: number)
@@ -91,7 +93,7 @@ final class ConsumerGroup {
         try tree.get(prefix(.consumer) + name).map { try consumer(name, stored: $0) }
     }
 
-    /// In the order of their names.
+    /// The group's consumers, sorted by name.
     func consumers() throws -> [Consumer] {
         let prefix: Bytes = prefix(.consumer)
         return try tree.items(in: items.ranks(under: prefix)).map {
@@ -107,7 +109,7 @@ final class ConsumerGroup {
         return name
     }
 
-    /// Creates the consumer unless it exists.
+    /// Returns the consumer, and creates it if it does not exist.
     func join(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
         if let consumer = try consumer(named: name) { return consumer }
         try tree.store.keyspace.checkLength(name.count)
@@ -119,9 +121,9 @@ final class ConsumerGroup {
     }
 
     /// Records that the consumer has tried to read or claim.
-    /// - Parameter isActive: whether an entry became pending for it.
+    /// - Parameter isActive: whether an entry became pending for the consumer.
     func noteAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
-        // A full disk would reject the command for this write alone.
+        // Skip the periodic update on a full disk, where this write alone would make the command fail.
         let isDue: Bool =
             now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.reclaimsImmediately
         guard isActive || isDue || stream.isChanged else { return }
@@ -131,7 +133,7 @@ final class ConsumerGroup {
         try store(consumer)
     }
 
-    /// Also removes its pending entries, and returns their number.
+    /// Removes the consumer and its pending entries. Returns the number of those entries.
     func remove(_ consumer: Consumer) throws -> Int {
         let owned: [TreeItem] = try tree.items(in: pendingRanks(of: consumer), .keys)
         for item in owned { try tree.remove(prefix(.pending) + id(in: item.key).stored) }
@@ -171,7 +173,7 @@ final class ConsumerGroup {
     func forEachPending(in ranks: Range<Int>, _ body: (Pending) throws -> Bool) throws {
         try tree.forEach(in: ranks) { item in
             let id: StreamID = try id(in: item.key)
-            // A consumer's items have no value, and refer to the group's.
+            // A consumer's items have no value, so look up the entry in the group's pending items.
             guard let entry = try item.value.isEmpty ? pending(id) : pending(id, stored: item.value) else {
                 throw tree.store.corrupt
             }
@@ -236,7 +238,8 @@ final class ConsumerGroup {
 }
 
 extension ConsumerGroup {
-    /// - Parameter errorSuffix: completes the error about a missing key or group.
+    /// Opens an existing group.
+    /// - Parameter errorSuffix: appended to the error message about a missing key or group.
     static func open(_ name: Bytes, at key: Bytes, _ context: CommandContext, errorSuffix: String = "") throws
         -> ConsumerGroup
     {
@@ -247,7 +250,7 @@ extension ConsumerGroup {
         return group
     }
 
-    /// For subcommands, which have already checked that the key exists.
+    /// Opens an existing group for a subcommand, which has already checked that the key exists.
     static func open(_ name: Bytes, of stream: EntryStream) throws -> ConsumerGroup {
         guard let group = try ConsumerGroup(name, of: stream) else {
             throw CommandError(

@@ -1,8 +1,8 @@
-/// Limits the entries that one command hands to a consumer. A worker that reads without COUNT would otherwise exceed
-/// the limits of a command at every attempt once its backlog is large, and never get a job again.
+/// Limits the entries that one command delivers to a consumer. Otherwise, once the backlog is large, every read without
+/// COUNT would exceed the command limits, and the consumer would never get an entry again.
 struct DeliveryAllowance {
     private static let maximumEntries: Int = 10_000
-    /// Less than half of the limit on the reply of a write.
+    /// The maximum size of the delivered entries, which is less than half of the limit on a write command's reply.
     private static let maximumBytes: Int = 4 << 20
     private static let framingBytes: Int = 12
 
@@ -14,7 +14,7 @@ struct DeliveryAllowance {
 
     var remainingEntries: Int { max(Self.maximumEntries - entries, 0) }
 
-    /// Whether the entry's reply still fits. The first always does.
+    /// Counts an entry's reply against the limits, and returns whether it fits. The first entry always fits.
     mutating func admit(_ reply: Reply) throws -> Bool {
         let size: (values: Int, bytes: Int) = reply.size
         let total: Int = bytes + size.bytes + size.values * Self.framingBytes

@@ -5,8 +5,8 @@ import KVProtocols
 /// Its first tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
 /// of them (sized). This format is permanent. See also `StreamMetadata` and `GroupTree`.
 final class EntryStream {
-    /// A request that has already written this many records does not sweep destroyed groups, so that the sweep cannot
-    /// make it fail.
+    /// The number of written records at which a request stops sweeping destroyed groups, so that the sweep cannot make
+    /// the request fail.
     private static let sweepingWrites: Int = 100
 
     let key: Bytes
@@ -22,7 +22,7 @@ final class EntryStream {
         try self.init(key, stored ?? TreeCollection(replacing: key, as: .stream, context), exists: stored != nil)
     }
 
-    /// For commands that need the format of cluster level 9.
+    /// Opens a stream for a command that needs the format of cluster level 9.
     convenience init(withGroups key: Bytes, _ context: CommandContext) throws {
         try self.init(key, context)
         guard !metadata.isExtended else { return }
@@ -45,7 +45,7 @@ final class EntryStream {
 
     private var tree: Tree { collection.tree() }
 
-    /// Call `noteChange` after changing it.
+    /// The stream's consumer groups. Call `noteChange` after changing them.
     var groupTree: GroupTree { GroupTree(tree: collection.tree(1)) }
     var count: Int { collection.count }
     var pageCount: Int { collection.store.pageCount }
@@ -69,7 +69,7 @@ final class EntryStream {
         try tree.forEach(in: ranks, .values) { body($0.value.count) }
     }
 
-    /// Each entry as its ID and an array of its fields and values.
+    /// An array reply that has, for each entry, its ID and an array of its fields and values.
     func reply(in ranks: Range<Int>, reversed: Bool = false, _ context: CommandContext) throws -> Reply {
         var reply = try AggregateReply(.array, count: ranks.clamped(to: tree.ranks).count, context)
         try forEachEntry(in: ranks, reversed: reversed) { _, entry in
@@ -97,9 +97,10 @@ final class EntryStream {
         return .array([.bulk(id.text), .array(fields.map(Reply.bulk))])
     }
 
+    /// Appends an entry.
     /// - Parameters:
     ///   - id: greater than `lastID`.
-    ///   - fields: alternating fields and values. The limit on an element applies to them together.
+    ///   - fields: alternating fields and values. The limit on an element's length applies to their total.
     func append(_ id: StreamID, fields: ArraySlice<Bytes>) throws {
         var value = Bytes()
         value.appendCount(fields.count)
@@ -131,14 +132,14 @@ final class EntryStream {
         try groupTree.tree.append(contentsOf: groups)
     }
 
-    /// A `nil` argument leaves that counter unchanged.
+    /// Sets the last ID and the counters. A `nil` argument leaves that counter unchanged.
     func setLastID(_ id: StreamID, entriesAdded: Int64?, maxDeletedID: StreamID?) {
         (metadata.lastID, isChanged) = (id, true)
         if let entriesAdded { metadata.entriesAdded = entriesAdded }
         if let maxDeletedID { metadata.maxDeletedID = maxDeletedID }
     }
 
-    /// For a new group or consumer.
+    /// Allocates the number of a new group or consumer.
     func newNumber() -> Int {
         (metadata.lastNumber, isChanged) = (metadata.lastNumber + 1, true)
         return metadata.lastNumber
@@ -152,7 +153,7 @@ final class EntryStream {
 
     func noteChange() { isChanged = true }
 
-    /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
+    /// Saves the stream only if it changed, so that a no-op does not abort transactions that watch the key.
     func save() throws {
         guard isChanged else { return }
         let records: RecordSet = keyspace.records

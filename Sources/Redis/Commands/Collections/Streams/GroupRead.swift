@@ -29,7 +29,7 @@ struct GroupRead {
             let consumer: ConsumerGroup.Consumer = try group.join(names.consumer, context)
             let entries: [Reply] =
                 if let seen { try history(after: seen, group, consumer) } else { try deliver(group, to: consumer) }
-            // A client that is still waiting makes no new attempt.
+            // The retry of a blocked client counts as an attempt only if it gets entries.
             if context.ticket == nil || !entries.isEmpty {
                 let isActive: Bool = seen == nil && !entries.isEmpty && options.needsAcknowledgement
                 try group.noteAttempt(of: consumer, isActive: isActive, now: context.now)
@@ -44,7 +44,7 @@ struct GroupRead {
             otherwise: .nullArray)
     }
 
-    /// Returns `nil` for `>`, which requests new entries.
+    /// Parses an ID argument. Returns `nil` for `>`, which requests new entries.
     private static func lastSeen(_ argument: Bytes) throws -> StreamID? {
         guard argument != Array("$".utf8) else {
             throw CommandError(
@@ -101,8 +101,8 @@ struct GroupRead {
 }
 
 extension Keyspace {
-    /// How many blocked readers of a group should try again: one for each undelivered entry, or all if they would get
-    /// an error. Also returns the key's expiry time, or 0.
+    /// Returns how many blocked readers of a group should retry: one for each undelivered entry, or all of them if they
+    /// would get an error. Also returns the key's expiry time, or 0.
     package func readiness(ofGroup name: Bytes, at key: Bytes, in database: Int) throws -> (
         count: Int, expiresAt: UInt64
     ) {

@@ -1,7 +1,8 @@
-/// The second tree of a stream, which holds all its consumer groups. One tree keeps the head as small as a sorted
-/// set's, however many groups there are. This format is permanent.
+/// The second tree of a stream, which holds all its consumer groups. Using one tree keeps the stream's head as small as
+/// a sorted set's head, however many groups there are. This format is permanent.
 ///
-/// A group's key is the byte 0 and its name. The keys of its other items start with its number (varint) and a `Kind`.
+/// A group's key is the byte 0 and the group's name. The keys of the group's other items start with its number (varint)
+/// and a `Kind`.
 struct GroupTree {
     enum Kind: UInt8 {
         /// Maps a consumer's name to its number and times.
@@ -15,7 +16,8 @@ struct GroupTree {
     }
 
     static let groupPrefix: Bytes = [0]
-    /// Each item may have a record of its own, and this many must fit into any command.
+    /// The maximum number of items that one sweep removes. Each item may have its own record, and this many writes must
+    /// fit into any command.
     private static let itemsPerSweep: Int = 1_000
 
     let tree: Tree
@@ -31,12 +33,12 @@ struct GroupTree {
     /// - Parameter prefix: ends in a varint or a kind, so that its last byte is below 0x80.
     func ranks(under prefix: Bytes) throws -> Range<Int> { try ranks(from: prefix, to: Self.end(of: prefix)) }
 
-    /// The items whose key is the prefix and an ID within the bounds.
+    /// The ranks of the items whose key is `prefix` followed by an ID within the bounds.
     func ranks(under prefix: Bytes, from lower: StreamID, through upper: StreamID) throws -> Range<Int> {
         try ranks(from: prefix + lower.stored, to: upper.next.map { prefix + $0.stored } ?? Self.end(of: prefix))
     }
 
-    /// Removes some items of a destroyed group. Returns whether none is left.
+    /// Removes some items of a destroyed group. Returns true if no items remain.
     func sweep(group: Int) throws -> Bool {
         let ranks: Range<Int> = try ranks(under: Self.prefix(group: group))
         try tree.removeInPlace(ranks.prefix(Self.itemsPerSweep))

@@ -4,7 +4,7 @@ struct StreamClaim {
         Command("xautoclaim", -6, .write, keys: .one, claimIdle), Command("xclaim", -6, .write, keys: .one, claimNamed),
     ]
 
-    /// XAUTOCLAIM examines at most this many entries for each that it may return.
+    /// The maximum number of pending entries that XAUTOCLAIM examines for each entry that it may return.
     private static let scanFactor: Int = 10
 
     private let now: UInt64

@@ -23,7 +23,8 @@ struct StreamID: Comparable {
 
     var text: Bytes { Array("\(milliseconds)-\(sequence)".utf8) }
 
-    /// Both numbers in big-endian order, so that the bytes sort like the IDs. This format is permanent.
+    /// The stored form: both numbers in big-endian order, so that the bytes sort like the IDs. This format is
+    /// permanent.
     var stored: Bytes {
         var bytes = Bytes()
         bytes.appendFixed(milliseconds)
@@ -51,7 +52,7 @@ extension StreamID {
         self.init(milliseconds: numbers[0], sequence: numbers.count == 2 ? numbers[1] : defaultSequence)
     }
 
-    /// Parses an end of a range, which may also be `-`, `+`, or exclusive after `(`.
+    /// Parses a range bound: an ID, `-`, `+`, or `(` and an ID for an exclusive bound.
     init(bound argument: Bytes, isUpper: Bool) throws {
         switch argument.first {
         case UInt8(ascii: "-") where argument.count == 1: self = .min

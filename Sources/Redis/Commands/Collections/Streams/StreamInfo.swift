@@ -31,7 +31,7 @@ struct StreamInfo {
         }
     }
 
-    /// Pages stand in for the nodes of Redis's radix tree.
+    /// The stream's counters. The fields about Redis's radix tree report pages instead.
     private var counters: Fields {
         [
             ("length", .count(stream.count)), ("radix-tree-keys", .count(stream.pageCount)),
@@ -42,8 +42,8 @@ struct StreamInfo {
         ]
     }
 
-    /// Redis estimates the lag from counters, which become inaccurate when entries are deleted. The tree gives the
-    /// exact count.
+    /// The fields that describe a group's progress. Redis estimates the lag from counters, which become inaccurate when
+    /// entries are deleted. Here the tree gives the exact count.
     private func position(of group: ConsumerGroup) throws -> Fields {
         [
             ("last-delivered-id", .bulk(group.lastID.text)),
@@ -80,7 +80,8 @@ struct StreamInfo {
         }
     }
 
-    /// - Parameter limit: for the entries and for each list of pending entries.
+    /// The reply to XINFO STREAM FULL.
+    /// - Parameter limit: the maximum length of the list of entries, and of each list of pending entries.
     private func details(limit: Int) throws -> Reply {
         let groups: Reply = try list(ConsumerGroup.all(of: stream)) { group in
             let consumers: Reply = try list(group.consumers()) { consumer in

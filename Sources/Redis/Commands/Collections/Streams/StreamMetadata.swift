@@ -7,16 +7,16 @@ extension ClusterLevel {
 
 /// The part of a stream's head that is not in its trees.
 ///
-/// At cluster level 8 it is the last ID. The extended form continues with the largest deleted ID, the number of added
-/// entries, the last number, and the list of destroyed groups (varints). Both formats are permanent.
+/// At cluster level 8, the stored form is only the last ID. The extended form continues with the largest deleted ID,
+/// the number of added entries, `lastNumber`, and the list of destroyed groups (varints). Both formats are permanent.
 struct StreamMetadata {
-    /// It survives the removal of its entry, so that IDs never repeat.
+    /// The last generated ID. It is kept when its entry is removed, so that IDs never repeat.
     var lastID: StreamID = .min
-    /// Only XDEL raises it, not trimming.
+    /// The largest ID that XDEL has removed. Trimming does not raise it.
     var maxDeletedID: StreamID = .min
-    /// XSETID can set any value, so arithmetic on it must wrap.
+    /// The number of entries ever added. XSETID can set any value, so arithmetic on this counter must wrap.
     var entriesAdded: Int64 = 0
-    /// Groups and consumers are numbered from 1, and numbers are not reused.
+    /// The last number assigned to a group or consumer. Numbers start at 1, and are not reused.
     var lastNumber: Int = 0
     /// The numbers of destroyed groups whose items have not all been removed yet.
     var destroyedGroups: [Int] = []
@@ -35,7 +35,7 @@ struct StreamMetadata {
 }
 
 extension StreamMetadata {
-    /// - Parameter count: the stream's length. The short form has no history, so its counters start from here.
+    /// - Parameter count: the stream's length. The short form has no counters, so `entriesAdded` starts at this value.
     /// - Throws: `MalformedBytes`.
     init(_ reader: inout ByteReader, count: Int) throws {
         self.init(lastID: try StreamID(&reader), entriesAdded: Int64(count), isExtended: reader.remaining > 0)

@@ -1,7 +1,7 @@
 /// Derives a group's `entries-read` from the stream's counters. As in Redis, it is unknown (`nil`) while
 /// deleted entries make the counters ambiguous.
 struct StreamProgress {
-    /// 0-0 for an empty stream.
+    /// The ID of the first entry; 0-0 for an empty stream.
     let firstID: StreamID
     private let metadata: StreamMetadata
     private let length: Int64
@@ -12,13 +12,13 @@ struct StreamProgress {
         firstID = stream.count == 0 ? .min : try stream.id(at: 0)
     }
 
-    /// The counter of a group that has just read the entry.
+    /// The `entries-read` of a group that has just read the entry `id`.
     func entriesRead(after id: StreamID, previous: Int64?) -> Int64? {
         if let previous, !hasGaps(from: id) { return previous &+ 1 }
         return metadata.entriesAdded == 0 ? previous : entriesAdded(through: id)
     }
 
-    /// Whether XDEL has removed an entry that came after the first one, and not before `id`.
+    /// Whether XDEL has removed an entry whose ID is at least `id` and comes after the stream's first entry.
     private func hasGaps(from id: StreamID) -> Bool {
         length > 0 && metadata.maxDeletedID != .min && metadata.maxDeletedID >= max(firstID, id)
     }

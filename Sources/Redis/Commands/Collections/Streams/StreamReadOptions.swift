@@ -1,9 +1,9 @@
 /// The arguments of XREAD and XREADGROUP.
 struct StreamReadOptions {
     private(set) var limit: Int = .max
-    /// In milliseconds; `nil` without BLOCK.
+    /// The BLOCK timeout in milliseconds; `nil` without BLOCK.
     private(set) var timeout: UInt64?
-    /// The positions of the keys among the arguments. As many IDs follow them.
+    /// The positions of the keys among the arguments. One ID per key follows.
     private(set) var keys: Range<Int> = 0..<0
     private(set) var names: (group: Bytes, consumer: Bytes)?
     private(set) var needsAcknowledgement: Bool = true

@@ -5,16 +5,17 @@ struct StreamTrim {
         case minimumID(StreamID)
     }
 
-    /// Approximate trimming removes whole blocks of the size of Redis's nodes, so that it retains about as much.
+    /// The size of the blocks that approximate trimming removes. It matches the size of Redis's nodes, so that trimming
+    /// retains about as many entries as in Redis.
     private static let block = (entries: 100, bytes: 4_096)
-    /// These keep approximate trimming within the limits of a command, however large the backlog is.
+    /// The limits of one approximate trim, which keep it within the command limits however large the backlog is.
     private static let approximateLimit = (entries: 10_000, bytes: 2 << 20)
 
     private var threshold: Threshold?
     private var isApproximate = false
     private var limit: Int?
 
-    /// Consumes the next option and returns true, if it is about trimming.
+    /// Consumes the next option if it is a trimming option, and returns whether it was.
     mutating func parse(_ rest: inout ArraySlice<Bytes>) throws -> Bool {
         guard rest.count >= 2, let option = rest.first?.keyword, ["maxlen", "minid", "limit"].contains(option) else {
             return false

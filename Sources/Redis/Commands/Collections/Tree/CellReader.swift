@@ -35,7 +35,7 @@ struct CellReader {
 
     mutating func link() -> (count: Int, page: Int, stamp: UInt64) { (number(), number(), stamp()) }
 
-    /// A varint of at most seven bytes, so that sums cannot overflow.
+    /// Reads a varint of at most seven bytes, so that sums cannot overflow.
     @inline(__always)
     private mutating func number() -> Int {
         var (number, shift) = (0, 0)

@@ -1,5 +1,5 @@
-/// Changes to leaves, and the splits and merges that follow. A long separator's record belongs to its cell, and moves
-/// with it between levels.
+/// Changes to leaves, and the splits and merges that follow. A long separator's record belongs to the separator's cell,
+/// and moves with the cell between levels.
 extension Tree {
     private static let emptyField: Bytes = [0]
 
@@ -59,7 +59,8 @@ extension Tree {
 
     // MARK: Splitting
 
-    /// A branch keeps three children even if they exceed a tiny page, so that the height stays logarithmic.
+    /// Whether the node must be split. A branch keeps three children even if they exceed a tiny page, so that the
+    /// height stays logarithmic.
     private func isOverfull(_ node: TreeNode) -> Bool {
         node.size > store.capacity && node.cellCount > (node.isLeaf ? 1 : 3)
     }
@@ -132,8 +133,8 @@ extension Tree {
         parent.exchangeKey(at: 0, for: Self.emptyField)
     }
 
-    /// An underfull node stays if both neighbours are nearly full, because the average fill is then good enough. Nodes
-    /// that are not loaded have not changed, and are skipped.
+    /// Merges an underfull child with a neighbour. The child stays if both neighbours are nearly full, because the
+    /// average fill is then good enough. Children that are not loaded have not changed, and are skipped.
     private func mergeIfUnderfull(_ index: Int, of parent: TreeNode) throws {
         guard index < parent.cellCount, let node = parent.children[index].node,
             node.size < store.capacity / 3 || (!node.isLeaf && node.cellCount == 1)
@@ -142,7 +143,8 @@ extension Tree {
         if index + 1 < parent.cellCount, try merge(index, of: parent) { try mergeIfUnderfull(index, of: parent) }
     }
 
-    /// Merges a child with the next one, unless the result would soon be split again.
+    /// Merges a child with its right sibling, unless the result would soon be split again. Returns whether it merged
+    /// them.
     private func merge(_ index: Int, of parent: TreeNode) throws -> Bool {
         let (left, right) = (try store.child(index, of: parent), try store.child(index + 1, of: parent))
         let seam = left.cellCount
@@ -159,7 +161,7 @@ extension Tree {
         parent.removeCells(index + 1..<index + 2)
         parent.childChanged(at: index)
         if !left.isLeaf {
-            // The children on both sides of the seam had no chance to merge while their parents differed.
+            // The children on either side of the seam could not merge while they had different parents.
             try mergeIfUnderfull(seam, of: left)
             try mergeIfUnderfull(seam - 1, of: left)
         }
@@ -172,7 +174,7 @@ extension Tree {
             guard root.cellCount == 1 else { return root.swapContents(with: TreeNode(height: 0)) }
             let child = try store.child(0, of: root)
             root.swapContents(with: child)
-            // The child now holds the old root's link to itself, which would be a reference cycle.
+            // `child` now holds the old root's cell, which points to `child` and would be a reference cycle.
             child.removeCells(0..<1)
             try store.free(child)
         }

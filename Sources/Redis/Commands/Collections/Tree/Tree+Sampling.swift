@@ -1,8 +1,9 @@
 /// The parts of the scan and random-element commands that hashes, sets and sorted sets share.
 extension Tree {
-    /// Up to this size, a scan returns the whole collection in one call, as Redis does for its compact encodings.
+    /// The maximum element count at which a scan returns the whole collection in one call, as Redis does for its
+    /// compact encodings.
     private static let smallCount = 128
-    /// A call returns early once it has examined this many bytes.
+    /// The number of examined bytes after which a scan call returns early.
     private static let scanBytes = 1 << 20
 
     /// One call of HSCAN, SSCAN or ZSCAN over a keyed tree.
@@ -19,8 +20,8 @@ extension Tree {
         return (items, rank < count ? try item(at: rank, .keys).key : nil)
     }
 
-    /// The items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. A positive count returns at most that many distinct
-    /// items, and a negative count returns exactly that many, with repeats.
+    /// The items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. A positive `wanted` returns at most that many distinct
+    /// items, and a negative `wanted` returns exactly that many, with repeats.
     /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
     func randomItems(_ wanted: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
         guard count > 0 else { return [] }
@@ -60,7 +61,7 @@ extension Tree {
     }
 }
 
-/// Rejects a reply that repeats stored elements beyond `CommandLimits.replyBytes`, before it is built.
+/// Rejects a reply, before it is built, if repeating stored elements would make it exceed `CommandLimits.replyBytes`.
 struct ReplyBudget {
     /// An element's framing, and a share of the memory that it occupies until the reply is encoded.
     private static let elementBytes = 32

@@ -13,7 +13,7 @@ struct TreeItem: Hashable {
 /// page. Callers check the length of new elements with `Keyspace.checkLength`; a key may add a few bytes, such as a
 /// score.
 struct Tree {
-    /// The parts of items to read. The other part is returned empty, which saves reading long ones.
+    /// The parts of items to read. An omitted part is returned empty, which avoids reading its long fields.
     enum Parts {
         case keys
         case values
@@ -37,7 +37,7 @@ struct Tree {
         return isFound ? try store.bytes(of: path.leaf.value(at: path.index), in: path.leaf) : nil
     }
 
-    /// Does not read a long value.
+    /// The length of the key's value; `nil` if the key is absent. A long value is not read.
     func valueLength(of key: Bytes) throws -> Int? {
         let (path, isFound) = try path(to: key)
         return isFound ? path.leaf.value(at: path.index).length : nil
@@ -51,7 +51,7 @@ struct Tree {
         return (path.rank, isFound)
     }
 
-    /// `nil` if the key is absent.
+    /// The key's rank; `nil` if the key is absent.
     func rank(of key: Bytes) throws -> Int? {
         let (path, isFound) = try path(to: key)
         return isFound ? path.rank : nil
@@ -112,7 +112,8 @@ struct Tree {
 
     func remove(at rank: Int) throws { try removeInPlace((rank..<rank + 1).clamped(to: ranks)) }
 
-    /// Deletes the range's pages, or rebuilds the collection if it has no other tree and `prefersRebuild`.
+    /// Removes the items in the range. It deletes their pages, or rebuilds the collection if this is its only tree and
+    /// `prefersRebuild` is true.
     func remove(ranks range: Range<Int>) throws {
         let range = range.clamped(to: ranks)
         guard shouldRebuild(removing: range.count) else { return try removeInPlace(range) }
@@ -148,7 +149,7 @@ struct Tree {
         try walk.visit(root, range.clamped(to: ranks)) { leaf, index, _ in try body(try item(index, of: leaf, parts)) }
     }
 
-    /// With `reversed`, the item with the highest rank comes first.
+    /// The items in the range. With `reversed`, the item with the highest rank comes first.
     func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both) throws -> [TreeItem] {
         let (budget, number) = (store.budget, range.clamped(to: ranks).count)
         try budget.hold(number * Footprint.slots)
@@ -162,7 +163,7 @@ struct Tree {
         return items
     }
 
-    /// The parts of the items as bulk strings, each key before its value.
+    /// A reply with the parts of the items as bulk strings, each key before its value.
     func reply(_ kind: AggregateReply.Kind, in range: Range<Int>, _ parts: Parts, _ context: CommandContext) throws
         -> Reply
     {

@@ -12,10 +12,11 @@ final class TreeCollection {
     private(set) var roots: [TreeNode] = []
     private var entry: Entry
     private let database: Int
-    /// Tree IDs that `removeAll` abandoned, and whose records the stored entry does not account for.
+    /// The tree IDs that `removeAll` abandoned and the stored entry does not account for. `save` schedules their
+    /// reclaim tasks.
     private var abandoned: [UInt64] = []
 
-    /// `nil` if the key does not exist.
+    /// Opens an existing collection. Returns `nil` if the key does not exist.
     /// - Throws: `CommandError.wrongType` if the key has another type.
     static func open(_ key: Bytes, as type: ValueType, _ context: CommandContext) throws -> TreeCollection? {
         try context.get(key, as: type).map { try TreeCollection(key, entry: $0, context) }
@@ -50,7 +51,7 @@ final class TreeCollection {
             throw CommandError.corrupt(key)
         }
         guard reader.remaining == 0, count == entry.count else { throw CommandError.corrupt(key) }
-        // The entry and the roots are copies of the head.
+        // The entry and the roots each hold a copy of the head's bytes.
         try store.budget.hold(2 * entry.payload.count)
         for root in roots { try store.charge(decoded: root) }
     }
@@ -58,7 +59,7 @@ final class TreeCollection {
     /// The number of items in tree 0, which is stored as `Entry.count`.
     var count: Int { roots.first?.total ?? 0 }
 
-    /// A tree that was never used is empty. A sorted set uses trees 0 and 1.
+    /// The tree at `index`, which is empty if it was never used. A sorted set uses trees 0 and 1.
     func tree(_ index: Int = 0) -> Tree {
         while roots.count <= index { roots.append(TreeNode(height: 0)) }
         return Tree(collection: self, index: index)
@@ -82,20 +83,20 @@ final class TreeCollection {
         while let id = abandoned.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
     }
 
-    /// Also reports the change with a keyspace event.
+    /// Saves the collection, and reports the change with a keyspace event.
     func save(event: String) throws {
         try save()
         notify(event)
     }
 
-    /// Saves a collection that replaces the key's value. If it is empty, the only event is `del`.
+    /// Saves a collection that replaces the key's value. If the collection is empty, the only event is `del`.
     func saveResult(event: String) throws {
         guard try count > 0 || store.keyspace.contains(store.owner, in: database) else { return }
         try save()
         notify(count > 0 ? event : nil)
     }
 
-    /// Reports a saved change, and then `del` if it has removed the key.
+    /// Emits the keyspace event of a saved change, followed by `del` if the change removed the key.
     func notify(_ event: String?) {
         if let event { store.keyspace.notify(EventClasses(of: entry.type), event, store.owner, in: database) }
         if count == 0, entry.type != .stream { store.keyspace.notify(.generic, "del", store.owner, in: database) }
@@ -109,9 +110,9 @@ final class TreeCollection {
         roots = roots.map { _ in TreeNode(height: 0) }
     }
 
-    /// Whether to remove that many elements by reading the others, calling `removeAll()` and adding them again,
-    /// because deleting their pages could exceed the limit on written records. `Tree.remove(ranks:)` does this
-    /// automatically in a collection with one tree.
+    /// Whether to remove `removed` elements by rebuilding: read the remaining elements, call `removeAll()` and add them
+    /// again. Rebuilding is preferred when deleting the removed elements' pages could exceed the limit on written
+    /// records. `Tree.remove(ranks:)` rebuilds automatically in a collection with one tree.
     func prefersRebuild(removing removed: Int) -> Bool {
         guard removed < count else { return store.pageCount > 16 }
         // An element has at most two records of its own and a share of the pages.

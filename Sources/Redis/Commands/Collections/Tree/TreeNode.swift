@@ -3,10 +3,10 @@
 /// and the record's stamp.
 struct TreeField {
     var length: Int
-    /// The offsets of the bytes that are in the node: all of a short field, or the prefix of a long one.
+    /// The start and length of the bytes that are in the node: all of a short field, or the prefix of a long field.
     var inlineStart: Int
     var inlineCount: Int
-    /// 0 for a short field.
+    /// The page number of a long field's record; 0 for a short field.
     var page = 0
     var stamp: UInt64 = 0
     /// The offset after the field.
@@ -16,30 +16,31 @@ struct TreeField {
 /// A leaf or branch, kept in its stored form: the height (one byte, 0 for a leaf) and then the cells.
 ///
 /// A leaf's cell is a key field and a value field. A branch's cell is a key field, and the child's item count (varint),
-/// page number (varint) and stamp. That key sorts after all keys of the previous child and not after any key of this
-/// child; the first cell's key is empty.
+/// page number (varint) and stamp. The cell's key is greater than all keys of the previous child, and at most the
+/// smallest key of its own child. The first cell's key is empty.
 final class TreeNode {
-    /// Far more than any real tree has. It bounds the recursion over corrupt pages.
+    /// A height far above that of any real tree. It bounds the recursion over corrupt pages.
     private static let maximumHeight = 48
     private static let maximumCount = 1 << 48
 
     struct Child {
-        /// Always up to date, whereas the cell's count and stamp are updated only when the child is written.
+        /// The child's item count. It is always current, whereas the cell's count and stamp are updated only when the
+        /// child is written.
         var count: Int
-        /// Set once the child is loaded.
+        /// The child's node; `nil` until it is loaded.
         var node: TreeNode?
     }
 
     private(set) var height: Int
-    /// May start with the header of the record, which saves copying a page that is only read.
+    /// The encoded cells. They may be preceded by the record's header, which avoids copying a page that is only read.
     private(set) var bytes: Bytes = []
     /// The start of each cell, and the end of the last.
     private(set) var offsets: [Int] = [0]
-    /// Empty in a leaf.
+    /// One entry for each cell of a branch; empty in a leaf.
     private(set) var children: [Child] = []
     /// The number of items in the subtree.
     private(set) var total = 0
-    /// 0 for a root.
+    /// The node's page number; 0 for a root.
     var page = 0
     var isDirty = true
     var isStored = false
@@ -66,7 +67,8 @@ final class TreeNode {
                     total += link.count
                 }
                 guard reader.isValid, total < Self.maximumCount else { throw MalformedBytes() }
-                // Cells tend to be alike, and a long walk keeps the offsets of every page in memory.
+                // Estimate the capacity from the first cell, because cells tend to be alike and a long walk keeps the
+                // offsets of every page in memory.
                 if offsets.count == 1 {
                     offsets.reserveCapacity(min(buffer.count / (reader.offset - start - 1), 1_024) + 8)
                 }
@@ -91,7 +93,7 @@ final class TreeNode {
 
     var isLeaf: Bool { height == 0 }
     var cellCount: Int { offsets.count - 1 }
-    /// The bytes of all cells.
+    /// The total size of the cells in bytes.
     var size: Int { bytes.count - offsets[0] }
 
     /// The memory that the node needs in addition to its record.
@@ -131,7 +133,7 @@ final class TreeNode {
 
     // MARK: Changing
 
-    /// - Parameter child: for a branch's cell.
+    /// - Parameter child: the node that the cell links to, if this node is a branch.
     func insert(_ cell: Bytes, at index: Int, child: TreeNode? = nil) {
         offsets.insert(offsets[index], at: index)
         splice(offsets[index]..<offsets[index], with: cell, inCell: index)
@@ -162,7 +164,7 @@ final class TreeNode {
 
     func attach(_ child: TreeNode, at index: Int) { children[index].node = child }
 
-    /// Must follow every change to a child.
+    /// Updates the counts and marks this node dirty. Must be called after every change to a child.
     func childChanged(at index: Int) {
         let count = children[index].node?.total ?? children[index].count
         total += count - children[index].count

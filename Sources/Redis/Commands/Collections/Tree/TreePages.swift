@@ -14,7 +14,7 @@ enum TreePages {
         copy.tree = context.keyspace.newID()
         let source = try TreeCollection(key, entry: entry, context)
         let target = TreeStore(owner: key, keyspace: context.keyspace, entry: copy)
-        // Page numbers and stamps stay, so every record is copied unchanged.
+        // The copy keeps the page numbers and stamps, so every record is copied unchanged.
         for root in source.roots {
             try forEachRecord(below: root, in: source.store) { page, record in
                 try context.keyspace.records.put(target.key(of: page), RecordSet.Value(record))

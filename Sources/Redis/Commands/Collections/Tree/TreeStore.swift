@@ -7,7 +7,7 @@ final class TreeStore {
     /// The offset of a node's height.
     private static let bodyOffset = header.count + 8
     private static let longMarker: UInt8 = 0xFF
-    /// The bytes that a caller may add to an element of the maximum length, such as a score.
+    /// The number of bytes that a caller may add to an element of the maximum length, for example for a score.
     private static let lengthAllowance = 64
 
     /// The Redis key.
@@ -19,7 +19,8 @@ final class TreeStore {
     private(set) var id: UInt64
     private(set) var pageCount: Int
     private(set) var lastPage: Int
-    /// A page with two parents is corrupt, and could make a walk take exponential time.
+    /// The numbers of the loaded pages, for detecting a page with two parents. Such a tree is corrupt, and could make a
+    /// walk take exponential time.
     private var loaded: Set<Int> = []
     private var copiedBytes = 0
     private lazy var prefix = keyspace.layout.pages(of: id)
@@ -37,7 +38,7 @@ final class TreeStore {
 
     var corrupt: CommandError { .corrupt(owner) }
 
-    /// Equal to `KeyLayout.page`, without formatting the tree ID for every page.
+    /// The page's key. The result equals `KeyLayout.page`, but the tree ID is not formatted again for every page.
     func key(of page: Int) -> Key {
         var name = Bytes()
         name.reserveCapacity(prefix.count + 16)
@@ -51,7 +52,8 @@ final class TreeStore {
 
     // MARK: Records
 
-    /// The whole record.
+    /// Returns the page's whole record, including its header. Throws `corrupt` unless the record exists and has this
+    /// stamp.
     func read(_ page: Int, stamp: UInt64) throws -> Bytes {
         let record = try keyspace.records.get(key(of: page)) { bytes in
             var reader = ByteReader(bytes, offset: Self.header.count)
@@ -100,7 +102,7 @@ final class TreeStore {
         return node
     }
 
-    /// A page is decoded again by each command, even if its record is in memory.
+    /// Charges the budget for decoding a node. Each command decodes a page again, even if its record is in memory.
     func charge(decoded node: TreeNode) throws {
         try budget.spend(Work.edit + node.cellCount * Work.step / 4)
         try budget.hold(node.footprint)
@@ -146,8 +148,8 @@ final class TreeStore {
 
     // MARK: Fields
 
-    /// Encodes a field, and writes its record if it is long.
-    /// - Parameter old: the field that it replaces, whose record is overwritten or deleted.
+    /// Encodes a field, and writes its record if the field is long.
+    /// - Parameter old: the field being replaced, whose record is overwritten or deleted.
     func append(_ bytes: Bytes, isKey: Bool, to cell: inout Bytes, replacing old: TreeField? = nil) throws {
         let inlineLimit = max(capacity / 4, 16)
         guard bytes.count > inlineLimit else {
@@ -179,14 +181,15 @@ final class TreeStore {
         guard field.length > 0 else { return [] }
         try budget.spend(Work.value + Work.copying(field.length))
         let bytes = try withBytes(of: field, in: node) { Array($0) }
-        // `RecordSet` counts a record once, however often it is copied.
+        // Count the copies here, because `RecordSet` counts a record only once, however often it is copied.
         copiedBytes += field.page == 0 ? 0 : field.length
         let limit = keyspace.records.limits.readBytes
         guard copiedBytes <= limit else { throw CommandAbort.overLimit("reads more than \(limit) bytes") }
         return bytes
     }
 
-    /// Negative, zero or positive, as `bytes` sorts before, with or after the field.
+    /// Returns a negative number if `bytes` sorts before the field, zero if they are equal, and otherwise a positive
+    /// number.
     func compare(_ bytes: Bytes, with field: TreeField, in node: TreeNode) throws -> Int {
         try budget.spend(Work.step + Work.copying(min(bytes.count, field.length)))
         return try bytes.withUnsafeBytes { bytes in
