@@ -4,8 +4,8 @@ import Logging
 
 /// Opens a process's backend at startup.
 enum BackendOpening {
-    /// Opens the backend. If the disk is full, it uses the data directory's reserved space. While another process, such
-    /// as a forgotten `sqlite3` shell, has a transaction open on the backend's files, it retries every second.
+    /// Opens the backend, and uses the data directory's reserved space if the disk is full. Retries every second while
+    /// another process, such as a forgotten `sqlite3` shell, has a transaction open on the backend's files.
     /// - Throws: the backend's errors, except `.inUse`.
     static func open(
         in directory: DataDirectory, logger: Logger,

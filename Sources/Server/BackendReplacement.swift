@@ -26,8 +26,8 @@ struct BackendReplacement {
             configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
     }
 
-    /// Does nothing unless the directory holds another backend's data, or its data is being moved aside. Otherwise it
-    /// first waits, without a timeout, until the other replicas no longer need that data.
+    /// Moves the old data aside if it belongs to another backend, or if an earlier move was interrupted. Before the
+    /// move, waits without a timeout until the other replicas no longer need that data.
     /// - Throws: `StorageError` if the directory is in use or was converted, the new backend cannot be opened here, or
     ///   the old data cannot be moved; `CancellationError`.
     func prepare() async throws {
@@ -73,8 +73,9 @@ struct BackendReplacement {
         }
     }
 
-    /// Waits until there has been no obstacle for long enough that the controller's earlier information has expired.
-    /// Otherwise nodes that are restarted together could each assume that the other nodes are still up.
+    /// Waits until the controller has reported no obstacle for `clearance`, by which time its earlier view of the other
+    /// nodes has expired. Otherwise nodes that are restarted together could each assume that the other nodes are still
+    /// up.
     private func awaitOtherReplicas() async throws {
         try await awaitOtherReplicas(tell: tell) { try await Task.sleep(for: BackendReplacement.interval) }
     }
@@ -93,13 +94,13 @@ struct BackendReplacement {
             pause: pause)
     }
 
-    /// How long there must have been no obstacle.
+    /// How long the controller must continuously report no obstacle.
     private var clearance: Duration { cluster.failAfter + cluster.heartbeat * 2 }
 
     private struct TimedOut: Error {}
 
     /// Whether the other replicas no longer need this node's data, and that has been true for `clearance`.
-    /// - Parameter timeout: how long to wait for them, in addition to `clearance`.
+    /// - Parameter timeout: the maximum wait, in addition to `clearance`.
     func otherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
         let deadline = ContinuousClock.now + clearance + timeout
         do {
@@ -115,8 +116,9 @@ struct BackendReplacement {
         }
     }
 
+    /// Polls `obstacle` until it has returned `nil` for long enough.
     /// - Parameters:
-    ///   - proof: how long there must have been no obstacle, without interruption.
+    ///   - proof: how long `obstacle` must continuously return `nil`.
     ///   - tell: called with the obstacle whenever it changes.
     static func awaitOtherReplicas(
         clearFor proof: Duration, now: () -> ContinuousClock.Instant, obstacle: () async -> String?,
@@ -148,7 +150,7 @@ struct BackendReplacement {
             metadata: ["kv.node": "\(configuration.name)", "reason": "\(reason)"])
     }
 
-    /// The controller's reason why the node cannot give up its data yet, or `nil` if it can.
+    /// The controller's reason why the node cannot discard its data yet, or `nil` if the node can.
     private func obstacle(_ transport: Transport, _ addresses: [ServerAddress], _ clusterID: UInt64?) async -> String? {
         let target = "/nodes/\(configuration.name.percentEncoded)/dispensable"
         // An old address may now belong to another cluster that has a node of the same name.

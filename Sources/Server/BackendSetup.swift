@@ -4,14 +4,15 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Opens a process's backend at startup. If the data belongs to a backend other than the configured one, it opens that
-/// backend and prepares the conversion.
+/// Opens a process's backend at startup. If the data was written by a backend other than the configured one, this opens
+/// the previous backend and prepares the conversion.
 struct BackendSetup: Sendable {
     /// A backend type and its options.
     struct Selection: Sendable {
         var type: String
         var options: [String: OptionValue]
-        /// Distinguishes plugins from each other. See `FolderMarker`.
+        /// The identifier that `FolderMarker` records in the backend's directory. Unlike `type`, it distinguishes one
+        /// plugin from another.
         var marker: String
 
         var name: String { String(marker.trimmingPrefix("plugin:")) }
@@ -31,8 +32,9 @@ struct BackendSetup: Sendable {
             marker: try BackendRegistry.marker(type: type, options: options, in: factories))
     }
 
-    /// The backend from which the data can be converted. `nil` if the configured backend owns the directory, or if the
-    /// previous one is unavailable or either one is not durable. Writes nothing.
+    /// Returns the backend that wrote the data, if the data can be converted to the configured backend. Writes nothing.
+    /// - Returns: `nil` if the data already belongs to the configured backend, the previous backend is unavailable, or
+    ///   either backend is not durable.
     /// - Throws: `.invalid` or `.unsupported` if the configured backend or its options are unusable; `.damaged` or
     ///   `.foreign` for an unreadable marker.
     func previousBackend() throws(StorageError) -> Selection? {
@@ -47,7 +49,8 @@ struct BackendSetup: Sendable {
         }
     }
 
-    /// The backend that owns the directory, unless it is the configured one or its data is being moved aside.
+    /// Returns the backend that wrote the directory's data, if it differs from the configured backend. Returns `nil`
+    /// while the data is being moved aside.
     func otherBackend() throws(StorageError) -> Selection? {
         let path = configuration.path
         guard let type = try DataDirectory.occupant(of: path), try !DataDirectory.isBeingSetAside(path) else {
@@ -63,28 +66,30 @@ struct BackendSetup: Sendable {
         Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
     }
 
-    /// The backend's files at the top level of the data directory.
+    /// Returns the files at the top level of the data directory that belong to the backend that wrote the data.
     func storedFiles() throws(StorageError) -> BackendFiles {
         let path = DataDirectory.place(of: configuration.path)
-        // An unreadable marker may be part of the corruption for which the data is being moved aside.
+        // Ignore an unreadable marker: the data may be about to be moved aside because it is corrupt.
         if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: factories) }
         guard let type = try DataDirectory.occupant(of: path) else { return .unknown }
         let isStaged = try DataDirectory.backendPath(of: path) != path
         return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: factories)
     }
 
-    /// Checks that the configured backend can start alongside the entries that `setAside` would leave.
+    /// Checks that the configured backend's files would not conflict with the unrelated files that `setAside` leaves in
+    /// the data directory.
     func requireSpaceAfterSettingAside() throws(StorageError) {
         try ForeignEntries(in: configuration.path, besides: storedFiles())
             .requireSpace(for: BackendRegistry.files(marker: configured().marker, in: factories))
     }
 
-    /// See `DataDirectory.setAside`.
+    /// Moves the data into a subdirectory, and returns its path. See `DataDirectory.setAside`.
     func setAside() throws(StorageError) -> String {
         try DataDirectory.setAside(configuration.path, files: storedFiles())
     }
 
-    /// Returns `true` if durability is unknown until the backend is opened.
+    /// Whether the backend is durable with the selected options. Returns `true` if that is unknown until the backend is
+    /// opened.
     private func isDurable(_ selection: Selection) throws(StorageError) -> Bool {
         let factory = try BackendRegistry.factory(type: selection.type, in: factories)
         let description = try factory.describe(selection.options)
@@ -94,9 +99,9 @@ struct BackendSetup: Sendable {
         return description.durable ?? true
     }
 
-    /// Opens the backend that holds the data. See `BackendOpening` for waiting and errors.
+    /// Opens the backend that holds the data. See `BackendOpening` for retries and errors.
     /// - Parameter previous: the result of `previousBackend`.
-    /// - Returns: the owner of the backend, which has not started any conversion yet.
+    /// - Returns: a changer that owns the open backend. It has not started a conversion yet.
     func open(
         in directory: DataDirectory, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
         metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String]
@@ -111,7 +116,7 @@ struct BackendSetup: Sendable {
             log(change)
         }
         do {
-            // Leftovers may hold the disk space that opening needs.
+            // Remove the leftovers of a backend change first, because opening the backend may need their disk space.
             try directory.removeLeftovers(find: settings.findLeftover)
             if previous == nil { forgetOptions(except: wanted) }
         } catch {
@@ -139,12 +144,12 @@ struct BackendSetup: Sendable {
             settings: settings)
     }
 
-    /// Rejects changed options that point to an empty store. With mistyped options, the node would otherwise conclude
-    /// that its data is lost, and give up its identity.
+    /// Throws if the options have changed and now point to an empty store. After a typo in the options, the node would
+    /// otherwise conclude that its data is lost, and discard its identity.
     private func requireSameStore(_ backend: any StorageBackend, as wanted: Selection) throws(StorageError) {
         let earlier: [String: OptionValue] = saved.options(type: wanted.type, marker: wanted.marker)
         guard backend.capabilities.durable, !earlier.isEmpty, earlier != wanted.options else { return }
-        // `claim` reports a store that cannot be read.
+        // Ignore a read error here, because `claim` reports it.
         guard (try? StoreOwnership(of: backend, partitions: partitions).content().isEmpty) == true else { return }
         throw StorageError(
             .foreign,
@@ -152,8 +157,10 @@ struct BackendSetup: Sendable {
                 + "data, use `kv backend convert`. If the previous store is lost, \(StorageError.rebuildAdvice)")
     }
 
-    /// A node that has run before only checks the owner. A claim would tie a wiped store to data that the node is about
-    /// to give up, and its checkpoint identifies the directory anyway.
+    /// Records the data directory as the owner of the store, and rejects a store that has another owner.
+    ///
+    /// A node that has run before only checks the owner, because its checkpoint already identifies the directory. If
+    /// its store was wiped, recording the owner would tie the store to data that the node is about to discard.
     private func claim(_ backend: any StorageBackend, for directory: DataDirectory, hasRun: Bool, isController: Bool)
         throws(StorageError)
     {
@@ -167,8 +174,8 @@ struct BackendSetup: Sendable {
                 }
             }
         } catch {
-            // A previously used directory must still open despite these errors. Its data will show how severe the fault
-            // is.
+            // These errors must not prevent a previously used directory from opening. Opening its data reveals how
+            // severe the fault is.
             guard hasRun, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
             logger.warning("failed to check or record the owner of the store", metadata: ["error": "\(error)"])
         }
@@ -194,13 +201,14 @@ struct BackendSetup: Sendable {
 
     private func leftover(at path: String, _ directory: DataDirectory) throws(StorageError) -> DataDirectory.Leftover? {
         guard let marker = try FolderMarker.type(of: path) else { return nil }
-        // RocksDB has the same marker under both of its types, and only `plugin` knows where the library is.
+        // RocksDB has the same marker whether it is configured as `rocksdb` or as `plugin`, but only the `plugin`
+        // options hold the library's path.
         let hasLibrary = saved.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
         let leftover = choice(selection(type: type, marker: marker), directory)
         var files = leftover.files
         if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
-            // The store that holds the data shows which names this backend uses.
+            // The backend does not declare its file names, so take them from the live store, which has the same type.
             files = .named(Set(try SystemDisk().names(in: directory.backendPath).filter { !$0.hasPrefix(".backend") }))
         }
         return DataDirectory.Leftover(files: files) { () throws(StorageError) in try leftover.open(path) }

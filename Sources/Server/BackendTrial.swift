@@ -39,7 +39,7 @@ enum BackendTrial {
         }
     }
 
-    /// Converts Foundation's errors.
+    /// Runs `body`, and converts a Foundation error into a `StorageError`.
     private static func files(_ what: String, _ path: String, _ body: () throws -> Void) throws(StorageError) {
         do {
             try body()

@@ -7,10 +7,10 @@ import Synchronization
 
 /// Sends copies of a node's heartbeats to the nodes that might otherwise not learn that the cluster exists.
 ///
-/// An empty node that receives one does not create a second cluster, and notifies the founder, which the cluster may be
-/// unable to reach. A dropped node that has kept its data stops serving.
+/// An empty node that receives a copy does not create a second cluster. It also notifies the founder, which the cluster
+/// may be unable to reach. A dropped node that has kept its data stops serving when it receives a copy.
 final class ClusterBeacon: ControllerLink {
-    /// Together with the heartbeat timeout, these limit the number of copies in flight.
+    /// `interval`, `maximumReceivers` and the heartbeat timeout together limit the number of copies in flight.
     private static let interval = Duration.milliseconds(400)
     private static let maximumReceivers = 8
 
@@ -21,7 +21,7 @@ final class ClusterBeacon: ControllerLink {
 
     /// - Parameters:
     ///   - expectsCluster: see `ControllerSettings.expectsCluster`.
-    ///   - hosted: the controller behind this node's control port, which receives the other nodes' copies.
+    ///   - hosted: returns this node's embedded controller, which receives the other nodes' heartbeat copies.
     init(_ base: FailoverControllerLink, expectsCluster: Bool, hosted: @escaping @Sendable () -> EmbeddedController?) {
         self.base = base
         self.expectsCluster = expectsCluster
@@ -52,8 +52,8 @@ final class ClusterBeacon: ControllerLink {
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
         // Every member contacts the dropped nodes, because a dropped node trusts only the members of its old map.
         let dropped: [NodeInfo] = map.dropped ?? []
-        // A joined node that runs the controller also contacts the nodes that are down, because their configuration
-        // does not list it.
+        // If the controller runs on a node that joined later, that node also contacts the nodes that are down, because
+        // their configuration files do not list it.
         guard heartbeat.ticket != nil, status.term != nil else { return dropped }
         return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
     }

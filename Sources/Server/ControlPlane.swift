@@ -44,7 +44,8 @@ final class ControlPlane: Sendable {
             heartbeat: cluster.heartbeat)
     }
 
-    /// - Parameter template: the link to use for every address.
+    /// Creates the link that sends heartbeats to the active controller.
+    /// - Parameter template: the link that is copied for each controller address.
     func link(_ template: HTTPControllerLink) -> any ControllerLink {
         let failover = FailoverControllerLink(directory: directory) { [self] address in
             var link = template
@@ -55,8 +56,9 @@ final class ControlPlane: Sendable {
         return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in hosted.locked { $0 } }
     }
 
+    /// Connects to the node's system partition, and creates the embedded controller if the node has a control port.
     /// Call once, before the node runs.
-    /// - Returns: the control port, if there is one. It must keep running until the node has transferred leadership.
+    /// - Returns: the control port's service, if any. It must keep running until the node has transferred leadership.
     func attach(_ host: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service] {
         directory.attach(host.system)
         guard let port = node.control else { return [] }
@@ -82,10 +84,11 @@ final class ControlPlane: Sendable {
         ]
     }
 
-    /// Saves the latest events while this node can still do so.
+    /// Persists the embedded controller's latest events. Call before the node transfers leadership.
     func flush() async { await hosted.locked { $0 }?.flush() }
 
-    /// Has its own event loop, so that the console and heartbeats do not compete with the node's core.
+    /// Runs the embedded controller and its HTTP server. The server has its own event loop, so that the console and
+    /// heartbeats do not compete with the node's core.
     private struct ControlPort: Service {
         let controller: EmbeddedController
         let server: @Sendable (any EventLoopGroup) -> ControllerHTTPServer
@@ -101,6 +104,6 @@ final class ControlPlane: Sendable {
 }
 
 extension ClusterConfiguration {
-    /// Whether this node creates the cluster, if one may be created.
+    /// Whether `node` is the founder: the node that creates the cluster, if bootstrapping is allowed.
     func isFounder(_ node: NodeConfiguration) -> Bool { controller == nil && nodes.first?.name == node.name }
 }

@@ -30,13 +30,14 @@ package struct ControllerProcess {
         logger = ProcessLog.logger(configuration.log)
     }
 
-    /// Serves until the process is requested to stop.
-    /// - Throws: a `StorageError` or `HTTPServerError` with a human-readable reason why it cannot start.
+    /// Serves until the process receives a stop request.
+    /// - Throws: a `StorageError` or `HTTPServerError` with a human-readable reason why the controller cannot start.
     package func run(stopOnEndOfInput: Bool) async throws {
         do {
             try await start(stopOnEndOfInput: stopOnEndOfInput)
         } catch let error as StorageError where error.code == .damaged {
-            // The backend's own advice is meant for nodes. The nodes have all the information that this directory held.
+            // Replace the backend's advice, which is meant for nodes. The controller's state can be rebuilt from the
+            // nodes.
             throw StorageError(
                 .damaged,
                 """
@@ -64,7 +65,7 @@ package struct ControllerProcess {
                 try Controller.metadataNames(in: backend)
             }
         }
-        // The state is small. If the conversion fails, the controller runs on its previous backend.
+        // The state is small, so convert it synchronously. If that fails, the controller keeps its previous backend.
         changer.finishNow()
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
@@ -94,7 +95,7 @@ package struct ControllerProcess {
         logger.notice("controller stopped, state saved")
     }
 
-    /// Runs until cancelled.
+    /// Reports a full disk, token reload errors and host notes to the controller every second, until cancelled.
     private static func watch(
         _ ballast: Ballast, _ access: AccessControl?, _ notes: HostNotes, for controller: Controller
     ) async {

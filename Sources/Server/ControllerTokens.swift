@@ -6,7 +6,8 @@ import KVProtocols
 import KVSecurity
 import Logging
 
-/// Keeps the tokens of the separate controller's process current, also after it has retired.
+/// Synchronizes the tokens of a separate controller's process with the active controller, even after the separate
+/// controller has retired.
 struct ControllerTokens {
     let controller: Controller
     let security: ServerSecurity

@@ -3,10 +3,10 @@ import KVProtocols
 import KVStorage
 import Logging
 
-/// Decides when a node with a corrupt backend moves its data aside and rebuilds from its peers: only after the
-/// controller has confirmed that their replicas are complete.
+/// Decides when a node with a corrupt backend moves its data aside and rebuilds from its peers. That happens only after
+/// the controller has confirmed that the peers' replicas are complete.
 struct CorruptionRecovery {
-    /// The node has stopped, and its data can be quarantined.
+    /// Thrown when the node has stopped and its data can be quarantined.
     struct Rebuild: Error {
         let reason: String
     }
@@ -29,13 +29,15 @@ struct CorruptionRecovery {
         }
     }
 
-    /// With a write quorum of 1, the peers may lack writes that only this node has acknowledged.
+    /// Whether the data can be rebuilt from peers. With a write quorum of 1, the peers may lack writes that only this
+    /// node has acknowledged.
     private var canRebuild: Bool {
         peers.cluster.policy.write > 1
             && (peers.cluster.nodes.count > 1 || KnownPeers(dataDirectory: peers.configuration.backend.path).exist)
     }
 
-    /// Long enough for nodes that were restarted together to be complete: half a minute by default.
+    /// How long to wait for the other replicas: 30 seconds by default, which lets nodes that were restarted together
+    /// catch up.
     private var timeout: Duration { peers.cluster.failAfter * 10 }
 
     private func earlierFinding() throws(StorageError) -> String? {
@@ -44,8 +46,8 @@ struct CorruptionRecovery {
         return try marker.crashes() > 0 ? "it crashed during a write" : nil
     }
 
-    /// Acts on corruption that an earlier process found, before opening the backend, which may no longer be possible.
-    /// Waits only briefly, because the peers may need this node.
+    /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because
+    /// opening may no longer work. Waits only briefly, because the peers may need this node.
     /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
     func resume() async throws {
         guard let reason = try earlierFinding() else { return }
@@ -57,8 +59,8 @@ struct CorruptionRecovery {
         try MonitoredBackend(backend, marker: marker, finding: earlierFinding())
     }
 
-    /// Quarantines data that the node can't start with.
-    /// - Throws: the corruption itself if the peers need the data, or it can't be moved; `CancellationError`.
+    /// Quarantines data that is too corrupt for the node to start.
+    /// - Throws: the corruption error if the peers need the data or it cannot be moved; `CancellationError`.
     func giveUp(_ corruption: CorruptData) async throws {
         logFinding(corruption.error.description)
         guard canRebuild, try await peers.otherReplicasAreComplete(within: timeout) else { throw corruption.error }
@@ -70,9 +72,9 @@ struct CorruptionRecovery {
         }
     }
 
-    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as far
-    /// as it can until its peers are complete, and is then stopped.
-    /// - Parameter leave: hands the node's work to its peers before it is stopped.
+    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as well
+    /// as it can until the other replicas are complete, and is then stopped.
+    /// - Parameter leave: transfers the node's work to its peers before the node is stopped.
     /// - Throws: `Rebuild`, or the errors of `node`.
     func supervise(
         _ backend: MonitoredBackend, node: @escaping @Sendable () async throws -> Void,
@@ -91,7 +93,7 @@ struct CorruptionRecovery {
             running.cancel()
         }
         watching.cancel()
-        // Stopping usually fails too in this case, because the final flush to the backend fails.
+        // Ignore the node's error before a rebuild. The final flush to a corrupt backend usually fails.
         if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
         if canRebuild, let reason = backend.finding { quarantine.record(reason) }
         try outcome.get()
@@ -99,7 +101,8 @@ struct CorruptionRecovery {
         try marker.resetCrashes()
     }
 
-    /// Returns the finding once the peers are complete; `nil` if the node can't be rebuilt.
+    /// Waits until corruption is found and the other replicas are complete, and returns a description of the
+    /// corruption. Returns `nil` if the node cannot be rebuilt.
     private func awaitRebuild(of backend: MonitoredBackend) async throws -> String? {
         while true {
             try await Task.sleep(for: Self.pollInterval)

@@ -13,7 +13,8 @@ struct DataQuarantine {
     /// The directory entries that belong to the backend.
     var files: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
 
-    /// Remembers the finding across restarts. A failure is only logged, because the rebuild does not depend on it.
+    /// Records the corruption on disk, so that it is known after a restart. A failure is only logged, because the
+    /// rebuild does not depend on the record.
     func record(_ reason: String) {
         do {
             try CorruptionMarker(dataDirectory: path).record(reason)
@@ -22,7 +23,7 @@ struct DataQuarantine {
         }
     }
 
-    /// Call only after the controller has confirmed that the other replicas are complete.
+    /// Moves the corrupt data aside. Call only after the controller has confirmed that the other replicas are complete.
     func moveData(reason: String) throws(StorageError) {
         // The whole directory may have been deleted.
         guard FileManager.default.fileExists(atPath: "\(path)/.kv") else { return }

@@ -10,7 +10,8 @@ package final class DepartureRequest: HeartbeatContributor {
         var callers: Int = 0
         var progress = Departure(.draining, "no controller has responded")
 
-        /// After a rejection, a further heartbeat could start a drain that the caller believes was rejected.
+        /// Whether heartbeats carry the request. They stop after a rejection, because another heartbeat could start a
+        /// drain that the caller believes was rejected.
         var isAsking: Bool { callers > 0 && progress.state == .draining }
     }
 
@@ -21,7 +22,7 @@ package final class DepartureRequest: HeartbeatContributor {
     /// The controller's latest response.
     package var progress: Departure { state.locked { $0.progress } }
 
-    /// Each call must be balanced by a call to `end`.
+    /// Registers a caller that waits for the departure. Balance each call with a call to `end`.
     package func begin() {
         state.locked { state in
             if state.callers == 0 { state = State() }
@@ -29,7 +30,7 @@ package final class DepartureRequest: HeartbeatContributor {
         }
     }
 
-    /// Does not cancel a drain that has started.
+    /// Unregisters a caller. Does not cancel a drain that has started.
     package func end() { state.locked { $0.callers -= 1 } }
 
     func fill(_ heartbeat: inout Heartbeat) {

@@ -4,8 +4,8 @@ import KVStorage
 import KVSystem
 import Logging
 
-/// Reports where a process keeps its data, and whether there was any. A relative path depends on the working directory,
-/// so running the same command elsewhere creates a new cluster, which is just as healthy but has no keys.
+/// Reports a process's data directory, and whether it already held data. A relative path depends on the working
+/// directory, so running the same command elsewhere creates a new cluster, which looks healthy but has no keys.
 package struct DirectoryReport {
     let path: String
     let isNew: Bool

@@ -15,7 +15,7 @@ package struct Enrollment: Hashable, Sendable, Codable {
         self.controllers = controllers
     }
 
-    /// Also holds the node's configuration and certificates.
+    /// The directory of the enrollment file. It also holds the node's configuration and certificates.
     package static func directory(in dataDirectory: String) -> String { "\(dataDirectory)/.kv/join" }
 
     /// - Returns: `nil` if the node did not join with `--join`.

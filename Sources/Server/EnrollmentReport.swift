@@ -4,7 +4,8 @@ import KVProtocols
 import KVSecurity
 import Logging
 
-/// Adds a joined node's ticket to its heartbeats, and exchanges the cluster's tokens and audit records through them.
+/// Adds a joined node's ticket to its heartbeats. Also uses the heartbeats to exchange tokens and audit records with
+/// the controller.
 struct EnrollmentReport: HeartbeatContributor {
     private let ticket: JoinTicket?
     private let access: AccessControl?
@@ -40,7 +41,8 @@ struct EnrollmentReport: HeartbeatContributor {
             logger.warning("failed to save the cluster ID or the node's name", metadata: ["error": "\(error)"])
         }
         (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.report, audit.batch)
-        // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.
+        // A joined node copied its cluster settings instead of having them configured, so the controller should not
+        // compare them with its own.
         if ticket != nil {
             (heartbeat.policy, heartbeat.clusterName, heartbeat.settingsChecksum) = (nil, nil, nil)
         } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {

@@ -2,7 +2,7 @@ import KVControllerHTTP
 import KVNode
 import KVProtocols
 
-/// Sends each heartbeat to the presumed controller, and to the other candidates if that one fails or is slow.
+/// Sends each heartbeat to the presumed controller, and to the other candidates if the first attempt fails or is slow.
 struct FailoverControllerLink: ControllerLink {
     private static let tick = Duration.milliseconds(100)
     /// While a candidate hangs, the other candidates are retried at this interval, because one of them may have taken
@@ -61,7 +61,8 @@ struct FailoverControllerLink: ControllerLink {
         }
     }
 
-    /// An old address may now belong to another cluster, which must not end the search.
+    /// Whether the reply comes from another cluster, which may have taken over an old address. Such a reply must not
+    /// end the search.
     private func isForeign(_ reply: HeartbeatReply) -> Bool {
         directory.status.map.map { $0.cluster != reply.cluster } ?? false
     }
@@ -99,7 +100,8 @@ struct FailoverControllerLink: ControllerLink {
             return start(alternatives.subtracting(tried))
         }
 
-        /// The node reports a reply from another cluster to the operator.
+        /// The result of a failed search. A reply from another cluster is returned, so that the node can report it to
+        /// the operator.
         func outcome() throws -> HeartbeatReply {
             if let foreign { return foreign }
             throw failure ?? pending.min().map { ControllerLinkError(address: $0, reason: "the request timed out") }
@@ -117,7 +119,7 @@ struct FailoverControllerLink: ControllerLink {
 
 /// The receiver of a heartbeat is not the active controller.
 struct ControllerRedirect: Error, CustomStringConvertible {
-    /// The `host:port` that it suggests instead.
+    /// The `host:port` that the receiver suggests instead.
     let address: String?
 
     var description: String { "no controller is active yet" }

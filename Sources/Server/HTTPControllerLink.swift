@@ -18,7 +18,7 @@ import NIOSSL
 struct HTTPControllerLink: ControllerLink {
     /// The timeout of a heartbeat. It is short, because the next heartbeat follows soon.
     static let timeout = TimeAmount.seconds(2)
-    /// A response holds at most one cluster map.
+    /// The response size limit in bytes. A response holds at most one cluster map.
     static let maximumResponseLength = 16 << 20
 
     /// `http` or `https`.
@@ -27,11 +27,12 @@ struct HTTPControllerLink: ControllerLink {
     var address: String
     let client: HTTPClient
     let certificates: ClusterCertificates?
-    /// The controller at `address`, if it is in this process. A node cannot always reach its own advertised address.
+    /// The controller at `address`, if it is in this process. It is called directly, because a node cannot always reach
+    /// its own advertised address.
     var local: EmbeddedController?
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
-    /// error. The client has its own event loop, so that it can report a blocked core.
+    /// error. The client has its own event loop, so that heartbeats can report that the node's core is blocked.
     static func withClient(_ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void) async throws {
         try await ServerProcess.withLoops(1) { try await withClient($0, encryption, body) }
     }
@@ -44,7 +45,7 @@ struct HTTPControllerLink: ControllerLink {
         do {
             try await body(client)
         } catch {
-            // The first error is the one to report.
+            // Report the original error, not a shutdown failure.
             do { try await client.shutdown() } catch {}
             throw error
         }
@@ -54,7 +55,7 @@ struct HTTPControllerLink: ControllerLink {
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         guard let local else { return try await post(heartbeat) }
         do {
-            // Like a remote controller, a blocked one must not hold up the search for another.
+            // A blocked local controller must not delay the search for another controller.
             return try await abandonable { try await local.heartbeat(heartbeat) }
         } catch let error as ControllerError {
             guard error.code == .notActive else { throw ControllerLinkError(address: address, reason: error.message) }
@@ -108,7 +109,7 @@ struct ControllerLinkError: Error, CustomStringConvertible {
 
     var description: String { "\(address): \(reason)" }
 
-    /// The reason in terms that an operator understands. The HTTP library's own descriptions are meant for its authors.
+    /// Describes `error` for an operator. The HTTP library's own descriptions are meant for its developers.
     static func reason(of error: any Error) -> String {
         if error is NIOTooManyBytesError { return "the response exceeds the maximum size of a cluster map" }
         let silence = TransportFailure(error)

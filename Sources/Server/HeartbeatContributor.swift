@@ -8,6 +8,7 @@ import KVStorage
 protocol HeartbeatContributor: Sendable {
     /// Adds this part's fields.
     func fill(_ heartbeat: inout Heartbeat)
+    /// Called with the result of each heartbeat.
     /// - Parameter reply: `nil` if the heartbeat failed.
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat)
 }
@@ -33,7 +34,7 @@ struct ContributingLink: ControllerLink {
 }
 
 /// Reports a corrupt backend. The controller then shows the problem, and does not count this node as a complete replica
-/// when it decides whether another node may give up its data.
+/// when it decides whether another node may discard its data.
 extension MonitoredBackend: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
         if let report = heartbeat.corruption { note(report) }

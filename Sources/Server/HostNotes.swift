@@ -9,7 +9,7 @@ import NIOCore
 struct HostNotes: HeartbeatContributor {
     /// How long the note about lost log lines remains after the latest loss.
     private static let lossLifetime = Duration.seconds(3_600)
-    /// In bytes. It keeps a long path from making the controller reject the heartbeat.
+    /// The maximum length of a note in bytes, so that a long path cannot make the controller reject the heartbeat.
     private static let maximumLength = 1_000
 
     private let certificates: ClusterCertificates?
@@ -26,7 +26,7 @@ struct HostNotes: HeartbeatContributor {
         for note in [loopbackNote, addressNote].compactMap(\.self) { logger.warning("this process \(note)") }
     }
 
-    /// Each note continues a sentence that begins with the process's name.
+    /// The current notes. Each continues a sentence that begins with the process's name.
     var all: [String] {
         [loopbackNote, certificates?.problem, addressNote, lossNote].compactMap { note in
             note.map { String(decoding: $0.utf8.prefix(Self.maximumLength), as: UTF8.self) }
@@ -49,9 +49,10 @@ struct HostNotes: HeartbeatContributor {
             + "program or disk that receives the log"
     }
 
-    /// Debian maps a machine's own name to 127.0.1.1.
+    /// Returns a warning if the host name resolves to a loopback address. For example, Debian maps a machine's own name
+    /// to 127.0.1.1.
     private static func loopbackNote(for address: NetworkAddress) -> String? {
-        // The listener reports a name that does not resolve.
+        // Ignore a name that does not resolve, because the listener reports that.
         guard !address.isLoopback,
             let found = try? SocketAddress.makeAddressResolvingHost(address.host, port: address.port).ipAddress,
             NetworkAddress(found.contains(":") ? "[\(found)]:1" : "\(found):1")?.isLoopback == true

@@ -8,8 +8,9 @@ import Synchronization
 /// readable while the backend is corrupt or being replaced.
 package final class KnownPeers: Sendable {
     private let directory: String
-    /// One control address per line. The file exists once the cluster has had unlisted nodes, or after `kv rejoin`.
-    /// A process whose directory has it takes no part in creating a cluster.
+    /// The path of the file, which has one control address per line. The file exists once the cluster has had nodes
+    /// that the configuration does not list, or after `kv rejoin`. A process that has this file takes no part in
+    /// creating a cluster.
     private let path: String
     private let saved: Mutex<String?>
 
@@ -30,13 +31,13 @@ package final class KnownPeers: Sendable {
         return try Enrollment.read(in: directory)?.controllers ?? []
     }
 
-    /// Writes only if the map has nodes that are not in `configured`, and the addresses have changed.
+    /// Saves the map's control addresses if they have changed and the map has nodes that are not in `configured`.
     func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
         try save(map.controllerAddresses)
     }
 
-    /// Durable on return.
+    /// Saves the addresses. They are durable on return.
     package func save(_ addresses: [String]) throws(StorageError) {
         let text = addresses.sorted().joined(separator: "\n") + "\n"
         guard saved.locked({ $0 }) != text else { return }

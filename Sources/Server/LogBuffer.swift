@@ -1,4 +1,5 @@
-/// The log lines that are waiting to be written. When it is full, it drops the newest ones, and audit records last.
+/// The log lines that are waiting to be written. A full buffer drops the newest lines, and drops ordinary lines before
+/// audit records.
 struct LogBuffer {
     private typealias Entry = (number: Int, line: [UInt8])
 

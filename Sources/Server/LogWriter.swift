@@ -5,8 +5,8 @@ import Logging
 
 /// Writes the log to standard error on a dedicated thread, so that a stalled reader cannot block a server.
 ///
-/// Callers wait briefly for their lines to be written, so a log that keeps up has them even if the process is killed
-/// right afterwards.
+/// Callers wait briefly for their lines to be written. Unless the reader is slow, a line is therefore not lost even if
+/// the process is killed right after logging it.
 final class LogWriter: Sendable {
     static let standard = LogWriter()
 
@@ -15,7 +15,7 @@ final class LogWriter: Sendable {
         let latest: ContinuousClock.Instant
     }
 
-    /// In bytes. The thread holds at most the same amount in addition.
+    /// The buffer's capacity in bytes. The batch that the thread is writing can be as large again.
     private static let capacity = 4 << 20
     /// The total time that all callers may spend waiting in each `period`.
     private static let allowance = Duration.milliseconds(100)
@@ -26,7 +26,7 @@ final class LogWriter: Sendable {
         var buffer = LogBuffer(capacity: LogWriter.capacity)
         var format = LogConfiguration.Format.text
         var hasThread = false
-        /// The numbers of batches that the thread has taken from the buffer, and that it has written.
+        /// `taken` counts the batches that the thread has removed from the buffer, and `finished` those it has written.
         var taken = 0
         var finished = 0
         /// Set when a wait times out, until the thread has caught up.

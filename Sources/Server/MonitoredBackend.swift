@@ -63,7 +63,7 @@ final class MonitoredBackend: StorageBackend {
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         try monitoring { () throws(StorageError) in
             let page = try backend.scan(request)
-            // The caller resumes after the last key, so its scan would never finish.
+            // The caller resumes after the last key, so keys that are out of order would make it scan forever.
             if !page.isLast, let after = request.after, let last = page.entries.last, last.key <= after {
                 throw StorageError(
                     .damaged, "the backend lists the keys of partition \(request.partition) out of order")

@@ -59,9 +59,9 @@ package struct NodeAssembly: Service {
 
     // MARK: Lifecycle
 
-    /// Serves until the owner stops it. If the controller has replaced the node with a new member, or the node's data
-    /// is corrupt and its peers are complete, it moves the data aside and continues as a new member.
-    /// - Throws: why it cannot start or continue: `StorageError`, `HTTPServerError`, `PeerNetworkError`.
+    /// Serves until the owner stops the node. The node moves its data aside and continues as a new member in two cases:
+    /// the controller has replaced it, or its data is corrupt and the other replicas are complete.
+    /// - Throws: `StorageError`, `HTTPServerError` or `PeerNetworkError` if the node cannot start or continue.
     package func run() async throws {
         while true {
             let security = try ServerSecurity(directory: cluster.securityDirectory, name: configuration.name)
@@ -122,7 +122,7 @@ package struct NodeAssembly: Service {
         try await body(OpenData(directory: directory, backend: backend, changer: changer))
     }
 
-    /// If the node has run, it has already closed its backend and reported any failure.
+    /// Closes the backend. A node that has run has already closed it and reported any failure.
     private func close(_ changer: BackendChanger) {
         changer.stop()
         do { try changer.backend.close() } catch {
@@ -130,7 +130,7 @@ package struct NodeAssembly: Service {
         }
     }
 
-    /// Runs a step that opens the node's data.
+    /// Runs a step that opens the node's data. Retries while the disk is full, and reports corruption as `CorruptData`.
     private func opening<Result>(_ step: () async throws -> Result) async throws -> Result {
         try await CorruptData.naming {
             try await StartRetry.whileFull(logger) { error in
@@ -160,7 +160,7 @@ package struct NodeAssembly: Service {
 
     /// The number of event loops dedicated to HTTP. With few CPUs, HTTP shares the loop of the node's core and the peer
     /// links, so a request needs no thread switch, and concurrent messages are processed together. With many CPUs, HTTP
-    /// has its own loops, which leaves the core's loop free for the core.
+    /// has its own loops, so that it does not compete with the node's core.
     private var httpThreads: Int {
         if let configured = configuration.httpThreads { return configured }
         let processors = System.coreCount
@@ -244,7 +244,8 @@ package struct NodeAssembly: Service {
 
     // MARK: Heartbeats
 
-    /// The core fills in its own state, each contributor adds its fields, and `control` finds the active controller.
+    /// Creates the link for heartbeats. The core fills in its own state, each contributor adds its fields, and
+    /// `control` finds the active controller.
     private func controllerLink(
         _ data: OpenData, _ security: ServerSecurity, _ control: ControlPlane, _ client: HTTPClient
     ) throws -> any ControllerLink {
@@ -293,7 +294,8 @@ package struct NodeAssembly: Service {
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
             frontEndMetrics: metrics(adding: redis.metrics), now: wallMilliseconds)
         let http = makeServer(service, security, loops.http)
-        // Listeners stop from the last to the first. The control port forwards key operations to the HTTP port.
+        // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
+        // operations to it.
         var listeners: [any Service] = [http] + redis.listeners
         listeners += control.attach(node, security: security, budget: budget, logger: logger)
         let checks = HostChecks(corruption: { backend.finding }, rolloutObstacle: { control.rollout.obstacle })

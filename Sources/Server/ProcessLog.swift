@@ -55,12 +55,13 @@ package struct LogLine {
         return line
     }
 
-    /// Compares Unicode scalars, because a quote can combine with the following scalar into one `Character`.
+    /// Quotes and escapes a value. Iterates over Unicode scalars, because a quote can combine with the following scalar
+    /// into one `Character`.
     private static func enclosed(_ value: String) -> String {
         "\"" + value.unicodeScalars.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : String($0) }.joined() + "\""
     }
 
-    /// One object: `time`, `level`, `message`, then the fields.
+    /// One JSON object: `time`, `level`, `message`, then the fields.
     var json: String {
         var members = [("time", time), ("level", level.rawValue), ("message", message)]
         for (name, value) in fields where !members.contains(where: { $0.0 == name }) { members.append((name, value)) }

@@ -46,7 +46,7 @@ struct RedisAssembly {
         guard !configuration.redis.isEmpty else { return }
         let shared = ListenerMetrics(maximumConnections: budget.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
-        // Until the upgrade is finished, a restore may meet nodes that accept only `max_value_bytes`.
+        // Until the upgrade is finished, a restore may reach nodes that accept only `max_value_bytes`.
         let olderBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
         let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : olderBytes }
         listeners = configuration.redis.map { redis in

@@ -5,19 +5,20 @@ import Logging
 
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
-    /// An embedded node plans as if the machine were this many times smaller, because its host application and other
-    /// nodes need the rest. With the usual limit of 1,024 files, a port still has more connections than
-    /// `fewestStreams`.
+    /// The divisors that an embedded node applies to the machine's memory and open file limit, because its host
+    /// application and other nodes need the rest. With the usual limit of 1,024 files, a port still has more
+    /// connections than `fewestStreams`.
     private static let guestDivisors = (memory: 4, files: 2)
     private static let wantedConnections = 4_096
     private static let wantedRedisConnections = 16_384
     /// The number of file descriptors reserved for the backend, the journal and the peer links.
     private static let internalFiles = 512
-    /// Fitting the stream limit to the machine never lowers it below this.
+    /// The lower bound of a stream limit that is reduced to fit the machine.
     private static let fewestStreams: Int = 128
-    /// A `max_streams` up to this is not lowered to fit the machine.
+    /// The largest `max_streams` that is used as configured. Larger values are reduced to fit the machine.
     private static let literalStreams: Int = 4_096
-    /// Over four times the memory of a watch without TLS (docs/performance.md), so that other work keeps most of it.
+    /// The machine memory required per allowed watch. It is over four times what a watch uses without TLS
+    /// (docs/performance.md), so that most memory remains for other work.
     private static let machineBytesPerWatch: Int = 256 << 10
 
     let memory: MemoryPlan
@@ -26,8 +27,8 @@ struct ResourceBudget: Sendable {
     private let demand: MemoryPlan.Demand
     private let machineBytes: Int?
 
-    /// Only logs a warning if the machine has too little memory, because the budget is a ceiling that most workloads
-    /// never reach.
+    /// Derives the budget from this machine's resources. Too little memory only causes a warning, because the budget is
+    /// a ceiling that most workloads never reach.
     /// - Parameter memoryBytes: `limits.memory_bytes`.
     init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, logger: Logger) {
         let machine = MachineMemory.bytes
@@ -49,8 +50,8 @@ struct ResourceBudget: Sendable {
         self.isGuest = isGuest
     }
 
-    /// The connection limit of one HTTP port. Additional connections wait until one closes, whereas a server that runs
-    /// out of file descriptors cannot serve any client.
+    /// The connection limit of one HTTP port. Additional connections wait until a connection closes. Without the limit,
+    /// the server could run out of file descriptors, and then could not serve any client.
     var connections: Int { min(Self.wantedConnections, max(files / 2, files - Self.internalFiles)) }
 
     /// The connection limit of all Redis listeners together, taken from the file descriptors that HTTP does not need.

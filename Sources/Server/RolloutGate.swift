@@ -14,7 +14,8 @@ final class RolloutGate: HeartbeatContributor {
     }
 
     private let rollout: Rollout
-    /// The other nodes' reports may predate this process, so every node must have reported again.
+    /// How long the controller must report no obstacle before the gate opens. The other nodes' reports may predate this
+    /// process, so every node needs time to report again.
     private let confirmation: Duration
     private let state: Mutex<State> = Mutex(State())
 
@@ -23,7 +24,7 @@ final class RolloutGate: HeartbeatContributor {
         confirmation = heartbeat * 2
     }
 
-    /// `nil` once the gate is open.
+    /// Why the gate is closed; `nil` once it is open.
     var obstacle: String? { state.locked { $0.openFor == nil ? $0.obstacle : nil } }
 
     func fill(_ heartbeat: inout Heartbeat) {

@@ -14,13 +14,13 @@ package struct SavedBackendOptions {
 
     package init(dataDirectory: String) { path = "\(DataDirectory.place(of: dataDirectory))/.kv/backend-options.json" }
 
-    /// Empty if none were saved. An unreadable file is treated as absent: a backend that needs its options then fails
-    /// to load, and the node resyncs from its peers instead.
+    /// Returns a backend's saved options, which are empty if none were saved. An unreadable file is treated as missing:
+    /// a backend that needs its options then fails to load, and the node resyncs from its peers instead.
     func options(type: String, marker: String) -> [String: OptionValue] {
         all()[Self.key(type, marker)]?.mapValues(\.value) ?? [:]
     }
 
-    /// Durable on return. Writes nothing if the options are unchanged.
+    /// Saves a backend's options. They are durable on return. Writes nothing if they are unchanged.
     func save(_ options: [String: OptionValue], type: String, marker: String) throws {
         guard options != self.options(type: type, marker: marker) else { return }
         var all = all()
@@ -36,7 +36,7 @@ package struct SavedBackendOptions {
         try FileReplacement.write(Array(JSONEncoder().encode(kept)), to: path)
     }
 
-    /// For a directory that will not be opened again.
+    /// Removes the options of all backends. Use this for a directory that will not be opened again.
     package func removeAll() throws {
         if !all().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
     }

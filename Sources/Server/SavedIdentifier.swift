@@ -11,20 +11,22 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
     package init(clusterIDIn dataDirectory: String) where Value == UInt64 { path = "\(dataDirectory)/.kv/cluster-id" }
     package init(nodeNameIn dataDirectory: String) where Value == String { path = "\(dataDirectory)/.kv/node-name" }
 
-    /// `nil` if the file is missing, as in a directory of an older release, or corrupt.
+    /// Returns the saved value; `nil` if the file is corrupt, or missing as in a directory of an older release.
     package func read() -> Value? {
         let text = String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
         guard let value = Value(String(text.prefix { $0 != " " })), text == Self.text(value) else { return nil }
         return value
     }
 
-    /// Accesses the disk once per value, so that a full or slow disk does not delay every heartbeat.
+    /// Saves the value. Accesses the disk once per distinct value, so that a full or slow disk does not delay every
+    /// heartbeat.
     func note(_ value: Value) throws(StorageError) {
         guard noted.locked({ $0 }) != value else { return }
         noted.locked { $0 = value }
         if read() != value { try FileReplacement.write(Array(Self.text(value).utf8), to: path) }
     }
 
-    /// Without the checksum, a corrupt digit would prevent the node's rebuild.
+    /// The file's content: the value and its checksum. Without the checksum, a corrupt digit would prevent the node's
+    /// rebuild.
     private static func text(_ value: Value) -> String { "\(value) \(CRC32C.checksum(Array("\(value)".utf8)))\n" }
 }

@@ -48,7 +48,7 @@ public struct Server: Sendable {
         return all
     }
 
-    /// Runs one node until the process is requested to stop.
+    /// Runs one node until the process receives a stop request.
     /// - Parameter name: the node's name in the configuration.
     /// - Throws: the reason why the node could not start, or why it stopped.
     public func runNode(_ name: String) async throws {
@@ -64,7 +64,7 @@ public struct Server: Sendable {
         ).run()
     }
 
-    /// Runs the controller until the process is requested to stop.
+    /// Runs the controller until the process receives a stop request.
     /// - Throws: the reason why the controller could not start, or why it stopped.
     public func runController() async throws {
         ProcessLimits.prepare()

@@ -14,7 +14,7 @@ package enum ServerOwner: Sendable {
     }
 }
 
-/// The node health checks that its core cannot perform. Each returns `nil` if there is no problem.
+/// Health checks that the node's core cannot perform. Each returns `nil` if there is no problem.
 package struct HostChecks: Sendable {
     /// Why the whole backend is considered corrupt.
     package let corruption: @Sendable () -> String?
@@ -27,11 +27,11 @@ package protocol NodeHost: Sendable {
     /// See `ControllerSettings.hasNoPredecessor`.
     var hasNoPredecessor: Bool { get }
 
-    /// Outlives the node's restarts.
+    /// The node's request to leave the cluster. It outlives the node's restarts.
     var departure: DepartureRequest { get }
 
-    /// The front end for the application's own calls. The node runs it like its other listeners, and requests a new one
-    /// when it restarts after a repair.
+    /// Creates the front end for the application's own calls. The node runs it like its other listeners, and calls this
+    /// again when it restarts after a repair.
     func listener(for service: KeyService, checks: HostChecks) -> any Service
 
     /// Reports why the node is not serving yet. The node keeps retrying.

@@ -13,7 +13,7 @@ import UnixSignals
 
 /// The code that nodes and controllers share: event loops, signals and shutdown order.
 enum ServerProcess {
-    /// The number of event loops for HTTP. More don't help, as most of the work is elsewhere.
+    /// The number of event loops for HTTP. More loops do not help, because most of the work happens elsewhere.
     static let httpThreads = 2
 
     /// Runs `core` and `listeners` until the owner stops them. Shutdown first waits for `leave` while everything keeps
@@ -52,7 +52,7 @@ enum ServerProcess {
         }
     }
 
-    /// The work behind the listeners, which runs until its task is cancelled.
+    /// Runs background work, such as the server's core, and cancels it on graceful shutdown.
     private struct CoreService: Service {
         let work: @Sendable () async throws -> Void
 
@@ -67,7 +67,7 @@ enum ServerProcess {
         do {
             try await body(loops)
         } catch {
-            // The first error is the one to report.
+            // Report the original error, not a shutdown failure.
             do { try await loops.shutdownGracefully() } catch {}
             throw error
         }

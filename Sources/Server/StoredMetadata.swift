@@ -2,9 +2,10 @@ import KVController
 import KVNode
 package import KVProtocols
 
-/// The metadata names that a data directory can hold, which a backend cannot list.
+/// The metadata names that a data directory can hold. Backends have no way to list their metadata.
 package enum StoredMetadata {
-    /// The names that nodes and controllers use, because a directory does not record which of the two has used it.
+    /// Returns both a node's and a controller's metadata names, because a directory does not record which kind of
+    /// process has used it.
     package static func names(in backend: any StorageBackend) throws(StorageError) -> [String] {
         try Node.metadataNames(in: backend) + Controller.metadataNames(in: backend)
     }

@@ -5,6 +5,6 @@ package enum WallClock {
     /// ISO 8601 in UTC with milliseconds.
     static func now() -> String { ControllerClock.text(ofWall: ControllerClock.system.wall()) }
 
-    /// The time since 1970.
+    /// Milliseconds since the Unix epoch.
     package static func milliseconds() -> UInt64 { Clocks.wallMilliseconds() }
 }

@@ -4,9 +4,9 @@ package import NIOSSL
 /// A client's credentials for a cluster that uses TLS, and the CAs that the client trusts.
 public struct Access: Sendable {
     let token: String?
-    /// `nil` uses the system's trusted CAs.
+    /// The TLS configuration; `nil` uses the system's trusted CAs.
     let encryption: TLSConfiguration?
-    /// The source of `encryption`, if that is a file.
+    /// The CA file from which `encryption` was loaded, if any.
     private(set) var authority: AuthorityFile?
 
     /// For a cluster without TLS, or one whose certificate the system trusts.
@@ -43,7 +43,7 @@ public struct Access: Sendable {
         token == nil || address.isEncrypted || address.isLocal
     }
 
-    /// RFC 6750, section 2.1.
+    /// Whether the text has the syntax of a bearer token (RFC 6750, section 2.1).
     static func isToken(_ text: String) -> Bool {
         let characters = text.utf8.reversed().drop { $0 == UInt8(ascii: "=") }
         return !characters.isEmpty

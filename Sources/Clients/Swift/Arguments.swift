@@ -2,9 +2,9 @@ package import KVProtocols
 
 /// The argument checks that do not depend on a cluster's configuration. They throw `StoreError` of the kind `invalid`.
 package enum Arguments {
-    /// The longest value that any cluster can be configured to accept.
+    /// The largest value size in bytes that any cluster can be configured to accept.
     private static let longestValue = 64 << 20
-    /// A hundred years in seconds.
+    /// The maximum TTL in seconds: 100 years.
     private static let longestTTL = 3_153_600_000.0
 
     package static func key(_ text: String) throws(StoreError) -> Key {

@@ -22,7 +22,8 @@ package struct Attempts: Sendable {
     /// How long the preferred server may take to respond to a probe before another is used.
     var headStart: Duration { min(.milliseconds(100), limit / 8) }
 
-    /// The time allowed for one server. A node without a quorum holds a request for as long as it is allowed to.
+    /// The time allowed for one attempt on one server. It is limited because a node without a quorum holds a request
+    /// until the request's timeout.
     package func share(isWrite: Bool, leavesTime: Bool) -> Duration {
         if leavesTime { return min(left, limit / (isWrite ? 2 : 3)) }
         return isWrite ? left : min(left, max(.seconds(1), limit / 3))
@@ -34,7 +35,7 @@ package struct Attempts: Sendable {
         max(1, Int(min(limit / .milliseconds(1) * 0.9, 60_000)))
     }
 
-    /// Retries `attempt` until it succeeds, as long as it cannot have had an effect and time remains.
+    /// Retries `attempt` until it succeeds, as long as time remains and the failed attempts cannot have had an effect.
     package mutating func run<Result>(
         isWrite: Bool, _ attempt: (Attempts) async throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
@@ -51,33 +52,35 @@ package struct Attempts: Sendable {
         }
     }
 
-    /// With too little time left, the response to a write could arrive too late to show that it was not applied.
+    /// Whether enough time remains for another attempt after the delay. With too little time, the response to a write
+    /// could arrive too late to show that the write was not applied.
     func hasTime(after pause: Duration) -> Bool {
         ContinuousClock.now + pause + min(.milliseconds(500), limit / 4) < deadline
     }
 
-    /// Restarts the timeout after an attempt has made progress, so that the next one gets the full time.
+    /// Restarts the timeout after an attempt has made progress, so that the next attempt gets the full time.
     mutating func succeeded() { self = Attempts(within: limit) }
 
-    /// Waits before another attempt.
-    /// - Returns: whether there is time for one, and the task is not cancelled.
+    /// Sleeps for the next backoff delay, if enough time remains.
+    /// - Returns: `false` if there is no time for another attempt, or the task is cancelled.
     mutating func pause() async -> Bool {
         let pause = takePause()
         guard hasTime(after: pause) else { return false }
         return await Attempts.wait(pause)
     }
 
-    /// Waits before another attempt, regardless of the time left.
-    /// - Returns: whether the task is not cancelled.
+    /// Sleeps for the next backoff delay, regardless of the remaining time.
+    /// - Returns: `false` if the task is cancelled.
     mutating func pauseIgnoringDeadline() async -> Bool { await Attempts.wait(takePause()) }
 
-    /// Adds jitter, shortening the pause by up to half, so that clients that failed together don't retry together.
+    /// Returns the next backoff delay. Jitter shortens it by up to half, so that clients that failed together do not
+    /// retry together.
     private mutating func takePause() -> Duration {
         defer { next = min(next * 2, Attempts.pauses.longest) }
         return next * Double.random(in: 0.5...1)
     }
 
-    /// - Returns: whether the task is not cancelled.
+    /// Sleeps, and returns `false` if the task is cancelled.
     package static func wait(_ pause: Duration) async -> Bool {
         do { try await Task.sleep(for: pause) } catch { return false }
         return true

@@ -26,7 +26,8 @@ public struct BatchOperation: Hashable, Sendable {
         increment(key, by: amount, ttl: nil)
     }
 
-    /// Adds to an integer, and sets its expiry if that creates the key, as `StoreClient.increment(_:by:ttl:)` does.
+    /// Adds to an integer, and sets the TTL if the increment creates the key, as `StoreClient.increment(_:by:ttl:)`
+    /// does.
     public static func increment(_ key: String, by amount: Int64 = 1, ttl: Duration?) -> BatchOperation {
         BatchOperation(key: key, action: .increment(by: amount, ttl: ttl))
     }

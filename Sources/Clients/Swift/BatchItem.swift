@@ -2,10 +2,10 @@ internal import FoundationEssentials
 internal import KVDocuments
 internal import KVProtocols
 
-/// An operation in the form in which it is sent.
+/// A batch operation, encoded for HTTP.
 struct BatchItem: BatchPart {
     let document: BatchDocument.Operation
-    /// JSON; empty in a transaction, which is encoded as a whole.
+    /// The operation as JSON. Empty in a transaction, which is encoded as a whole.
     private let bytes: [UInt8]
 
     var key: String { document.key }
@@ -39,7 +39,7 @@ struct BatchItem: BatchPart {
         return body + Array("]}".utf8)
     }
 
-    /// `nil` if `result` is not a valid result for this operation.
+    /// Converts the server's result; `nil` if it is not a valid result for this operation.
     func result(_ result: BatchResultsDocument.Result) -> BatchResult? {
         guard result.op == document.op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
         let version = result.version.flatMap { Version($0) }

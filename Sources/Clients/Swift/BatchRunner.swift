@@ -30,7 +30,7 @@ package struct BatchRunner<Item: BatchPart> {
         return results
     }
 
-    /// The items that fit into one request, but at least one.
+    /// The leading items that fit into one request, and always at least one item.
     private func part(of items: ArraySlice<Item>) -> [Item] {
         var size = 0
         let part = items.prefix(limits.operations).prefix { item in
@@ -61,7 +61,8 @@ package struct BatchRunner<Item: BatchPart> {
         return results
     }
 
-    /// The operations that were not applied, and can be repeated without changing the order of one key's operations.
+    /// The indices of the operations that were not applied, and can be retried without reordering the operations on any
+    /// key.
     /// - Parameter tried: indices of `items`, in order.
     private static func repeatable(_ tried: [Int], _ items: [Item], _ results: [BatchResult]) -> [Int] {
         var again: [Int] = []

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// Combines a client's concurrent calls to one server into streamed batches.
 final class CallCombiner: Sendable {
-    /// Reads do not share requests with writes, which wait for the disk.
+    /// A server and a kind of call. Reads do not share requests with writes, because writes wait for the disk.
     struct Destination: Hashable, Sendable {
         let address: ServerAddress
         let isWrite: Bool
@@ -31,14 +31,14 @@ final class CallCombiner: Sendable {
         var isSupported: Bool = false
         /// Whether that empty batch is in flight.
         var isChecking: Bool = false
-        /// Until then, calls are sent alone.
+        /// Until this time, calls are sent individually.
         var pausedUntil: ContinuousClock.Instant?
         var hasTimer: Bool = false
     }
 
-    /// How long calls are sent alone after a server has shown that it does not support streamed batches.
+    /// How long calls are sent individually after a server has shown that it does not support streamed batches.
     private static let unsupportedPause: Duration = .seconds(60)
-    /// The same after a batch with the verdict `.useless`.
+    /// How long calls are sent individually after a batch with the verdict `.useless`.
     private static let shortPause: Duration = .seconds(1)
 
     private let transport: Transport
@@ -47,6 +47,7 @@ final class CallCombiner: Sendable {
 
     init(_ transport: Transport) { self.transport = transport }
 
+    /// Sends the call in a batch and returns its outcome, or returns `.alone` if the caller must send its own request.
     /// - Parameters:
     ///   - patience: how long the call may wait to learn whether the server supports streamed batches.
     ///   - makeCall: returns `nil` if the call cannot be combined.
@@ -75,7 +76,8 @@ final class CallCombiner: Sendable {
 
     func release(_ slot: Slot) { advance(slot.destination) { $0.queue.finish(slot.id) } }
 
-    /// Starts the check for streamed batches when the first call could use one.
+    /// Decides whether a call is sent individually or queued. The first call that could be queued starts the check for
+    /// whether the server supports streamed batches.
     private func admit(to destination: Destination, headers: [(String, String)]) -> Admission {
         let now: ContinuousClock.Instant = .now
         let (admission, startsCheck): (Admission, Bool) = lanes.locked { lanes in
@@ -95,8 +97,8 @@ final class CallCombiner: Sendable {
         return admission
     }
 
-    /// Waits while the server is checked for streamed batches, so that a client's first burst does not open a
-    /// connection for each call.
+    /// Waits for the check of whether the server supports streamed batches, so that a client's first burst does not
+    /// open a connection for each call.
     private func awaitSupportCheck(of destination: Destination, limit: Duration) async {
         let deadline: ContinuousClock.Instant = .now + limit
         while !Task.isCancelled, ContinuousClock.now < deadline {

@@ -1,16 +1,18 @@
-/// Decides when the reads, or the writes, for one server are sent, and which of them share a request.
+/// Decides when the reads, or the writes, for one server are sent, and which calls share a request.
 ///
-/// A call is sent immediately while few requests are in flight. Otherwise it waits until one of them completes or is
-/// overdue.
+/// A call is sent immediately while few requests are in flight. Otherwise it waits until an in-flight request completes
+/// or is overdue.
 struct CallQueue<Call: Sendable>: Sendable {
     typealias Instant = ContinuousClock.Instant
 
-    /// The longest time that a request, which may be stalled, can keep calls waiting.
+    /// The maximum time that an in-flight request, which may be stalled, can keep calls waiting.
     static var patience: Duration { .milliseconds(10) }
     private static var maximumFlights: Int { 2 }
-    /// A node runs this many operations of a batch concurrently, so none of them waits for a stalled one.
+    /// The maximum number of calls in a request. A node runs this many operations of a batch concurrently, so no call
+    /// waits for a stalled operation.
     private static var maximumCalls: Int { 64 }
-    /// Low enough that a request with one more call still takes a node's fast path.
+    /// The size at which a request is full. It is low enough that a request with one more call still takes a node's
+    /// fast path.
     private static var targetBytes: Int { 46 << 10 }
 
     private var flights: [(id: UInt64, since: Instant)] = []
@@ -29,7 +31,7 @@ struct CallQueue<Call: Sendable>: Sendable {
         waitingBytes += bytes
     }
 
-    /// The calls to send now. Call it after each change, and at `dueAt`.
+    /// Removes and returns the calls to send now. Call this after each change, and at `dueAt`.
     mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
         let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
         guard !waiting.isEmpty, hasSpace(at: now) || isFull else { return nil }

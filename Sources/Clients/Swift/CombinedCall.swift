@@ -3,10 +3,10 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// A call that waits to be sent together with others, and then for its result.
+/// A call that waits to be sent in a batch with other calls, and then waits for its result.
 final class CombinedCall: Sendable {
     enum Delivery: Sendable {
-        /// The call has had no effect. It must send its own request, and then release the slot.
+        /// The call has had no effect. The caller must send its own request, and then release the slot.
         case alone(CallCombiner.Slot?)
         /// - Parameter leader: the name of the key's leader, if the result includes it.
         case result(BatchResult, leader: String?)
@@ -19,12 +19,12 @@ final class CombinedCall: Sendable {
         case finished
     }
 
-    /// Longer operations, in bytes of JSON, gain little from sharing a request.
+    /// The maximum length of an operation in bytes of JSON. Longer operations gain little from sharing a request.
     private static let maximumLength: Int = 16 << 10
 
     let operation: BatchOperation
     let json: [UInt8]
-    /// When the server has to respond, and when the call gives up.
+    /// When the server must respond, and when the client gives up.
     let deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant)
     private let state: Mutex<State> = Mutex(.new)
 
@@ -65,8 +65,8 @@ final class CombinedCall: Sendable {
         self.deadlines = deadlines
     }
 
-    /// Divides calls into requests. A request uses the earliest deadlines of its calls, which costs no call more than
-    /// 5% of its time.
+    /// Groups calls into requests. A request uses the earliest deadlines of its calls, and the grouping ensures that
+    /// this shortens no call's remaining time by more than 5%.
     static func requests(for calls: [CombinedCall], at now: ContinuousClock.Instant) -> [[CombinedCall]] {
         var requests: [[CombinedCall]] = []
         for call in calls {

@@ -5,23 +5,23 @@ internal import NIOPosix
 internal import NIOSSL
 internal import Synchronization
 
-/// The HTTP clients of one `Transport`, which own its connections. They close with it.
+/// The HTTP clients of one `Transport`, which own its connections. They shut down when the transport is released.
 final class ConnectionPools: Sendable {
     private struct Key: Hashable {
         /// The index in `NameLoops`; `nil` for IP addresses.
         let loop: Int?
-        /// `nil` for ordinary requests. A read timeout applies to a whole client, so streams have a separate client for
-        /// each value from 1 to 60.
+        /// A stream's heartbeat interval; `nil` for ordinary requests. A read timeout applies to a whole client, so
+        /// streams have a separate client for each value from 1 to 60.
         let heartbeatSeconds: Int?
     }
 
-    /// For resolving a name, connecting and the TLS handshake together. An attempt continues after the request that
-    /// started it has given up, and the next request gets its connection.
+    /// The total timeout for name resolution, connecting and the TLS handshake. A connection attempt continues after
+    /// the request that started it has given up, and the next request gets the connection.
     private static let connectTimeout: TimeAmount = .seconds(10)
     /// The maximum number of connections to one server. Additional concurrent requests wait for a free one.
     private static let connections: Int = 64
-    /// The maximum number of streams to one server. It equals the number of ports, so that the server is the one to
-    /// reject a stream, and gives a reason.
+    /// The maximum number of streams to one server. It equals the number of TCP ports, so that the server's limit
+    /// applies first and the rejection comes with a reason.
     private static let streams: Int = 65_535
 
     private let encryption: TLSConfiguration?
@@ -38,8 +38,10 @@ final class ConnectionPools: Sendable {
         for client in clients.locked({ Array($0.values) }) { client.shutdown { _ in } }
     }
 
-    /// A client for requests has a single event loop, as `sendOnce` requires.
-    /// - Parameter heartbeatSeconds: for a stream, which ends after twice that plus 8 s without data.
+    /// Returns the client for an address. A client for ordinary requests has a single event loop, as `sendOnce`
+    /// requires.
+    /// - Parameter heartbeatSeconds: a stream's heartbeat interval. The stream times out after two intervals plus 8 s
+    ///   without data.
     func client(for address: ServerAddress, heartbeatSeconds: Int? = nil) -> HTTPClient {
         let key = Key(loop: address.hostName.map(NameLoops.index), heartbeatSeconds: heartbeatSeconds)
         return clients.locked { clients in

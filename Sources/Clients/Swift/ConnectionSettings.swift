@@ -4,9 +4,11 @@ internal import KVSecurity
 package import NIOCore
 package import NIOSSL
 
-/// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create theirs here.
+/// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create their HTTP clients
+/// from this type.
 package struct ConnectionSettings: Sendable {
-    /// Well below the idle timeouts of servers and proxies, because a request can race with their close.
+    /// How long an idle connection is kept. It is well below the idle timeouts of servers and proxies, because a
+    /// request can race with their closing of the connection.
     private static let idleTimeout = TimeAmount.seconds(5)
 
     private let timeout: HTTPClient.Configuration.Timeout
@@ -14,9 +16,10 @@ package struct ConnectionSettings: Sendable {
     private let deliveryTimeout: TimeAmount?
 
     /// - Parameters:
-    ///   - readTimeout: the longest pause in a response; `nil` leaves it to the request's deadline.
-    ///   - deliveryTimeout: how long the kernel tries to deliver a request before discarding it. With `nil` it keeps
-    ///     retransmitting for minutes, even after the connection is closed.
+    ///   - readTimeout: the maximum time without data during a response. With `nil`, only the request's deadline
+    ///     applies.
+    ///   - deliveryTimeout: how long the kernel tries to deliver a request before discarding it. With `nil`, the kernel
+    ///     keeps retransmitting for minutes, even after the connection is closed.
     ///   - connectionsPerHost: additional concurrent requests wait for a free connection.
     package init(
         connectTimeout: TimeAmount, readTimeout: TimeAmount? = nil, deliveryTimeout: TimeAmount? = nil,
@@ -27,7 +30,7 @@ package struct ConnectionSettings: Sendable {
         self.connectionsPerHost = connectionsPerHost
     }
 
-    /// The caller must shut the client down.
+    /// Creates a client, which the caller must shut down.
     package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?, traces: Bool = true) -> HTTPClient {
         // Our servers never redirect, so a redirect would take the request and its token somewhere else.
         var configuration = HTTPClient.Configuration(
@@ -39,7 +42,7 @@ package struct ConnectionSettings: Sendable {
         configuration.httpVersion = .http1Only
         if !traces { configuration.tracing.tracer = nil }
         let milliseconds: Int? = deliveryTimeout.map { Int($0.nanoseconds / 1_000_000) }
-        // Despite its name, this is the library's only way to reach a socket.
+        // Despite its name, this hook is the library's only way to configure a socket.
         configuration.http1_1ConnectionDebugInitializer = { channel in
             channel.closingOnExec().flatMap {
                 guard let milliseconds else { return channel.eventLoop.makeSucceededVoidFuture() }

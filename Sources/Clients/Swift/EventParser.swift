@@ -13,7 +13,7 @@ package struct EventParser {
         }
     }
 
-    /// The longest message: a value of 64 MiB as base64.
+    /// The maximum message length in bytes, which fits a 64 MiB value in base64.
     package static let maximumLength = 100 << 20
 
     private var line: [UInt8] = []

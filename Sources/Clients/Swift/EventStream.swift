@@ -1,7 +1,7 @@
 internal import AsyncHTTPClient
 internal import NIOCore
 
-/// Server-sent events as they arrive. It supports one reader, and the connection closes when it is released.
+/// Server-sent events as they arrive. The stream supports one reader, and releasing it closes the connection.
 package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
     package typealias Failure = TransportFailure
 

@@ -29,7 +29,7 @@ extension HTTPConnection {
             request.query = [("ttl", String(try Arguments.seconds(ttl)))]
             request.operation = .put(key, value, ttl: ttl)
         case .kept:
-            // Earlier releases accept the option only in JSON.
+            // Earlier releases accept `keep_ttl` only in a JSON body.
             request.headers = [("content-type", Reply.jsonType)] + condition.headers
             let text = Data(value).base64EncodedString()
             request.body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(text)"}"#.utf8)

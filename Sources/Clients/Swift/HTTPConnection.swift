@@ -15,12 +15,12 @@ struct HTTPConnection: StoreConnection {
         combiner = CallCombiner(transport)
     }
 
-    /// The result has its own combiner, because combined calls share a deadline.
+    /// Returns a connection with a different timeout. It has its own combiner, because combined calls share a deadline.
     func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, directory, timeout: timeout) }
 
-    /// Retries the request until it gets a response, as long as it cannot have had an effect.
+    /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
-    ///   - combined: converts the result of the request's `operation`.
+    ///   - combined: converts the result of the request's `operation`, if that was sent in a batch.
     ///   - read: converts a response to the result, or throws its error.
     func call<Result>(
         _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
@@ -57,7 +57,8 @@ struct HTTPConnection: StoreConnection {
         var leavesTime: Bool
     }
 
-    /// Waits until a server is usable. Probes outlive the call, so a slow address delays only the first request.
+    /// Selects a server, and waits until one is usable. Probes outlive the call, so a slow address delays only the
+    /// first request.
     func select(_ key: Key?, isCautious: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
         let search = ServerSelector.Search(
             key: key, isCautious: isCautious, began: .now, headStart: attempts.headStart, isRetry: attempts.isRetry)
@@ -120,7 +121,8 @@ struct HTTPConnection: StoreConnection {
         do throws(StoreError) {
             let response: ServerResponse
             do throws(TransportFailure) {
-                // Only the server may end a write early, because only it knows whether the write was applied.
+                // Only the server may time out a write early, because only the server knows whether the write was
+                // applied.
                 response = try await transport.send(
                     request.method, request.target(within: limit), to: server.address,
                     headers: request.headers + server.headers, body: request.body,

@@ -1,7 +1,7 @@
 internal import Synchronization
 
-/// Counts the calls of `withLock` and `withSession` that have not returned. A node in the same process waits for them
-/// before it stops, because they need it to release their keys.
+/// Counts the calls of `withLock` and `withSession` that have not returned. An embedded node waits for these calls
+/// before it stops, because they need the node to release their keys.
 package final class Holders: Sendable {
     private let running = Atomic(0)
 

@@ -68,7 +68,7 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let listing: Listing
-        /// Its `limit` is the number of elements still to fetch.
+        /// The request for the next page. Its `limit` is the number of elements still to fetch.
         private var request: ListingRequest
         private var page: ArraySlice<Element> = []
         /// `nil` after the last page.
@@ -97,7 +97,7 @@ package struct KeySelection: Sendable {
     package var start: String = ""
     package var end: String = ""
 
-    /// Unused bounds are left out, because earlier releases reject them.
+    /// The query parameters. Unused bounds are omitted, because earlier releases reject them.
     var query: [(String, String)] { [("prefix", prefix)] + [("start", start), ("end", end)].filter { !$0.1.isEmpty } }
 }
 

@@ -7,7 +7,7 @@ final class Monitor<State: Sendable>: Sendable {
 
     private struct Guarded {
         var state: State
-        /// Cancelling a timer wakes its waiter.
+        /// Each waiter's timer task and condition. Cancelling a timer wakes its waiter.
         var waiters: [Task<Void, Never>: Condition] = [:]
     }
 
@@ -26,7 +26,7 @@ final class Monitor<State: Sendable>: Sendable {
         return value
     }
 
-    /// Returns when the condition has been true, at the deadline, or when the task is cancelled.
+    /// Returns once the condition has been met, the deadline has passed, or the task is cancelled.
     func wait(until deadline: ContinuousClock.Instant? = nil, for condition: @escaping Condition) async {
         if read(condition) { return }
         let timer = Task {

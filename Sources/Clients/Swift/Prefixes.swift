@@ -1,6 +1,6 @@
 /// The response of `GET /count` and `DELETE /keys`.
 package struct CountDocument: Decodable, Sendable {
-    /// Small enough that sums cannot overflow.
+    /// The number of keys in this page. The type is small enough that sums cannot overflow.
     package var count: UInt32
     package var nextCursor: String?
 
@@ -26,8 +26,8 @@ extension StoreClient {
         try await count(prefix: prefix, start: "")
     }
 
-    /// The same for the keys from `start` up to, but not including, `end`. An empty bound means unbounded. Servers
-    /// before release 0.5.0 reject non-empty bounds.
+    /// The number of keys that begin with `prefix`, from `start` up to, but not including, `end`. Otherwise like
+    /// `count(prefix:)`. An empty bound means unbounded. Servers before release 0.5.0 reject non-empty bounds.
     public func count(prefix: String = "", start: String = "", end: String = "") async throws(StoreError) -> Int {
         var total = 0
         try await connection.scan(KeySelection(prefix: prefix, start: start, end: end), deletes: false, total: &total)

@@ -3,12 +3,12 @@ internal import KVDocuments
 /// Finds out which server is at an address and whether it can serve, using only requests without side effects.
 struct Probe: Sendable {
     let address: ServerAddress
-    /// Set for a discovered address.
+    /// The cluster ID that the server must confirm. Set for a discovered address.
     let requiredID: String?
     let asksForMap: Bool
     let checksHealth: Bool
 
-    /// Records the result in the client's directory.
+    /// Runs the probe, and records the result in the client's routing state.
     func run(for client: HTTPConnection) async {
         defer { client.directory.waiters.wakeAll() }
         do throws(StoreError) {

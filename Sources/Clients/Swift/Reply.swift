@@ -2,8 +2,8 @@ internal import FoundationEssentials
 internal import KVDocuments
 internal import KVProtocols
 
-/// A response to a request to the store. It is trusted only if it has the store's format, because proxies, login pages
-/// and other services can respond too.
+/// A response to a request to the store. The response is trusted only if it has the store's format, because proxies,
+/// login pages and other services can respond too.
 struct Reply {
     static let rawType = "application/octet-stream"
     static let jsonType = "application/json"
@@ -14,7 +14,8 @@ struct Reply {
     let address: ServerAddress
     let isWrite: Bool
 
-    /// - Throws: `StoreError` of the kind `notThisStore` for any other response, or for one that was altered in
+    /// Checks the response's status and media type.
+    /// - Throws: `StoreError` of the kind `notThisStore` for any other response, or for a response that was altered in
     ///   transit.
     func expect(_ status: Int, type: String? = nil) throws(StoreError) {
         // A body without a length ends when the connection closes, so it may be truncated.

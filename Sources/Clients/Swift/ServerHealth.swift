@@ -7,8 +7,8 @@ package struct ServerHealth: Decodable, Sendable {
         var total: UInt32
     }
 
-    /// Makes a control port respond to `/map` and `/health` without waiting for the active controller. Servers reject
-    /// unknown headers that begin with `kv-`.
+    /// The request header that makes a control port respond to `/map` and `/health` without waiting for the active
+    /// controller. It has an `x-` prefix because servers reject unknown headers that begin with `kv-`.
     package static let probeHeader = "x-kv-probe"
 
     private var cluster: String
@@ -28,6 +28,6 @@ package struct ServerHealth: Decodable, Sendable {
         do { self = try JSONDecoder().decode(Self.self, from: Data(body)) } catch { return nil }
     }
 
-    /// Whether the node reaches at most half of all nodes. It reports this well before it stops being ready.
+    /// Whether the node can reach at most half of all nodes. A node reports this well before it stops being ready.
     package var isInMinority: Bool { peers.map { 2 * Int($0.connected) < Int($0.total) } ?? false }
 }

@@ -13,11 +13,12 @@ struct ServerSelector: Sendable {
         /// Whether the server must have responded within `recently`.
         var isCautious: Bool
         var began: Instant
-        /// How long to wait for a probe before settling for a less suitable server.
+        /// How long to wait for a probe of the preferred server before using a less suitable server.
         var headStart: Duration
-        /// Whether it must have responded since `began`, because one fault often affects several addresses.
+        /// Whether this is a retry. The server must then have responded since `began`, because one fault often affects
+        /// several addresses.
         var isRetry = false
-        /// Selects the node if no leader is known.
+        /// A random number that selects the node if no leader is known.
         var spread = Int.random(in: 0..<Int.max)
     }
 
@@ -37,7 +38,7 @@ struct ServerSelector: Sendable {
 
     private static let recently = Duration.seconds(1)
     private static let mapInterval = Duration.seconds(5)
-    /// The delay before a failed address is probed, while other addresses work.
+    /// The bounds of the delay before a failed address is probed again, while other addresses work.
     private static let backoffs = (first: Duration.milliseconds(250), longest: Duration.seconds(30))
 
     var topology: Topology
@@ -48,7 +49,7 @@ struct ServerSelector: Sendable {
 
     init(_ topology: Topology) { self.topology = topology }
 
-    /// The caller must run the probes and report each to `probed`.
+    /// Decides the next step of a search. The caller must run the returned probes, and report each result to `probed`.
     mutating func step(_ search: Search, _ now: Instant) -> (decision: Decision, probes: [Probe]) {
         defer { probes = [] }
         if isMapStale, now >= nextMapRequest ?? now {
@@ -83,7 +84,8 @@ struct ServerSelector: Sendable {
         return all.contains { health[$0]?.probingSince != nil } ? .wait : .fail(failure)
     }
 
-    /// Why no server is usable. It is permanent only if every given address has a permanent error.
+    /// Why no server is usable. The error is permanent only if every address from the application has a permanent
+    /// error.
     var failure: StoreError {
         let errors = topology.given.map {
             health[$0]?.failure?.error ?? StoreError(.unavailable, "no response from \($0): the request timed out")
@@ -103,7 +105,7 @@ struct ServerSelector: Sendable {
     mutating func failed(_ address: ServerAddress, _ error: StoreError, _ now: Instant) {
         isMapStale = true
         var state = health[address] ?? Health()
-        // Requests that fail together count once.
+        // Requests that fail together increase the backoff only once.
         if !isBackingOff(address, now) {
             state.backoff = min(max(Self.backoffs.first, state.backoff * 2), Self.backoffs.longest)
         }
@@ -112,7 +114,8 @@ struct ServerSelector: Sendable {
         health[address] = state
     }
 
-    /// A successful probe keeps the backoff, because a server can pass probes and still fail requests.
+    /// Records a probe's result. A successful probe does not reset the backoff, because a server can pass probes and
+    /// still fail requests.
     mutating func probed(_ address: ServerAddress, _ error: StoreError?, _ now: Instant) {
         health[address]?.probingSince = nil
         if let error { return failed(address, error, now) }
@@ -134,7 +137,7 @@ struct ServerSelector: Sendable {
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], let time = state.respondedAt else { return false }
         if topology.all.count == 1 { return true }
-        // A probe that is still waiting for its response outweighs earlier responses.
+        // While a probe is pending, responses from before the probe are ignored.
         if let since = state.probingSince, time < since { return false }
         return !search.isCautious || time >= search.began - (search.isRetry ? .zero : Self.recently)
     }
@@ -149,7 +152,7 @@ struct ServerSelector: Sendable {
         return now < failure.at + state.backoff
     }
 
-    /// At most one probe per address is in flight.
+    /// Queues a probe, unless one is already in flight for the address.
     private mutating func probe(_ address: ServerAddress, _ now: Instant, forMap: Bool = false) {
         guard health[address]?.probingSince == nil else { return }
         health[address, default: Health()].probingSince = now

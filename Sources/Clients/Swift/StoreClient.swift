@@ -8,14 +8,14 @@ public import KVProtocols
 ///
 /// An application that runs its own node gets a client from `StoreNode.store` instead, which does not use HTTP.
 ///
-/// Every call is linearizable: it sees all writes acknowledged before it began. It goes to the key's leader, which the
-/// client learns from the controller's map and from responses. Calls that certainly had no effect are retried until
+/// Every call is linearizable: it sees all writes acknowledged before it began. A call goes to the key's leader, which
+/// the client learns from the controller's map and from responses. Calls that certainly had no effect are retried until
 /// `timeout`. A write that may have taken effect is never retried, and throws `StoreError` of the kind
 /// `outcomeUnknown`.
 ///
-/// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each keeps its own outcome. A
-/// lone call is sent immediately, and no call waits more than 10 ms for others. A client's first burst also waits for
-/// one round trip, which checks that the server supports this.
+/// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each call still has its own
+/// outcome. A lone call is sent immediately, and no call waits more than 10 ms for other calls. A client's first burst
+/// also waits for one round trip, which checks that the server supports shared requests.
 ///
 /// Copies of a client share connections, and any task may use them. Idle connections are closed when the last copy is
 /// released. A cancelled task gets an error with the code `cancelled`, and a write in progress then has an unknown
@@ -30,9 +30,9 @@ public struct StoreClient: Sendable {
 
     /// Creates a client without connecting. The first call requests the cluster map from all addresses.
     /// - Parameters:
-    ///   - addresses: the addresses of the controller or of nodes: `host:port`, `http://...` or `https://...`. One is
-    ///     enough to start; more keep the client working when that one is down. Addresses without a scheme use TLS if
-    ///     `access` has a token or a CA.
+    ///   - addresses: the addresses of the controller or of nodes: `host:port`, `http://...` or `https://...`. One
+    ///     address is enough to start, and more keep the client working when a server is down. Addresses without a
+    ///     scheme use TLS if `access` has a token or a CA.
     ///   - access: the credentials for a cluster that uses TLS.
     ///   - timeout: greater than 0, and at most a day.
     /// - Throws: `StoreError` of the kind `invalid` for a malformed address, no address, a timeout that is out of
@@ -158,12 +158,12 @@ public struct StoreClient: Sendable {
 
 /// A key with its value.
 public struct Entry: Hashable, Sendable {
-    /// Keys that are equal as Swift strings can differ in their bytes, such as with precomposed and combining accents.
-    /// Compare `key.utf8` if that can happen.
+    /// The key. Keys that are equal as Swift strings can differ in their bytes, such as with precomposed and combining
+    /// accents. Compare `key.utf8` if that can happen.
     public var key: String
     public var value: [UInt8]
     public var version: Version
-    /// In milliseconds since 1970; `nil` when the value doesn't expire.
+    /// The expiry time in milliseconds since 1970; `nil` if the value does not expire.
     public var expiresAt: UInt64?
 
     public init(key: String, value: [UInt8], version: Version, expiresAt: UInt64? = nil) {

@@ -2,10 +2,11 @@ package import KVProtocols
 
 /// How a `StoreClient` reaches its cluster: over HTTP, or through a node in the same process.
 ///
-/// `StoreClient` documents the calls. Each one checks its arguments, and retries while it can have had no effect.
+/// `StoreClient` documents the calls. Each call checks its arguments, and retries as long as its attempts cannot have
+/// had an effect.
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
-    /// `nil` unless the connection's lifetime is tied to a node in this process.
+    /// Counts the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this process.
     var holders: Holders? { get }
 
     /// The same connection with another timeout.
@@ -32,7 +33,7 @@ package protocol StoreConnection: Sendable {
 
     /// - Parameter cursor: the previous page's cursor; empty for the first page.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
-    /// Counts or deletes keys. `total` shows the progress even after an error.
+    /// Counts or deletes keys, and adds their number to `total`, which shows the progress even after an error.
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
 
     /// Makes one attempt to start a watch.
@@ -49,9 +50,9 @@ extension StoreConnection {
 /// When a written value expires.
 package enum Lifetime: Hashable, Sendable {
     case unlimited
-    /// When the key's current value expires.
+    /// The new value keeps the expiry of the key's current value.
     case kept
     case ttl(Duration)
-    /// In milliseconds since 1970. Servers before release 0.3.0 reject it.
+    /// An expiry time in milliseconds since 1970. Servers before release 0.3.0 reject it.
     case until(UInt64)
 }

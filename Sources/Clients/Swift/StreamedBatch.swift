@@ -4,19 +4,20 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// One request for several calls. It is sent once, and gives each call its result as soon as that arrives.
+/// One request for several calls. The request is sent once, and each call receives its result as soon as the result
+/// arrives.
 final class StreamedBatch: Sendable {
     /// Whether the response shows that further batches to this server are worthwhile.
     enum Verdict {
         case worked
-        /// It failed, or had values so large that separate requests are cheaper.
+        /// The batch failed, or had values so large that separate requests are cheaper.
         case useless
         case unsupported
     }
 
     private static let mediaType: String = "application/x-ndjson"
     private static let largeResponseBytes: Int = 256 << 10
-    /// The timeout of an empty batch.
+    /// The timeout of the empty batch that checks whether a server supports streamed batches.
     private static let probeTimeout: Duration = .seconds(5)
 
     private let calls: [CombinedCall]
@@ -28,7 +29,7 @@ final class StreamedBatch: Sendable {
         self.address = address
     }
 
-    /// When this returns, every call has received its `Delivery`.
+    /// Sends the batch. When this returns, every call has received its `Delivery`.
     func send(over transport: Transport, headers: [(String, String)]) async -> Verdict {
         let now: ContinuousClock.Instant = .now
         let limit: Duration = calls.map { $0.deadlines.server - now }.min() ?? Self.probeTimeout
@@ -59,7 +60,8 @@ final class StreamedBatch: Sendable {
         let isRejected: Bool = 400..<500 ~= response.status && !error.mayHaveHappened && !error.code.isEmpty
         for call in calls { call.deliver(isRejected ? .alone(nil) : .failure(error)) }
         let (bytes, isMalformed) = progress.locked { $0 }
-        // The store would have given each call the same temporary error, unless it lacked memory for the batch.
+        // Separate requests would have failed with the same temporary error, unless the store lacked memory for the
+        // batch.
         let isTemporary: Bool = error.isRetryable && !["", "overloaded"].contains(error.code)
         if response.status >= 500, isTemporary, !calls.isEmpty { return .worked }
         if response.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }

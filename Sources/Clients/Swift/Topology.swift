@@ -3,19 +3,19 @@ internal import KVProtocols
 
 /// The addresses of a cluster's servers and the leaders of its keys, as far as a client knows them.
 struct Topology: Sendable {
-    /// The addresses from the application. They define which cluster is meant.
+    /// The addresses that the application provided. They define which cluster the client belongs to.
     let given: [ServerAddress]
     let discoversNodes: Bool
     /// All addresses without duplicates, node addresses first.
     private(set) var all: [ServerAddress]
     /// Each node's addresses in order of preference.
     private(set) var nodes: [String: [ServerAddress]] = [:]
-    /// The given addresses that have responded as a server of the store.
+    /// The addresses in `given` that have responded as a server of the store.
     private(set) var identified: Set<ServerAddress> = []
     private var givenNodes: [ServerAddress: String] = [:]
     private var discovered: [String: [ServerAddress]] = [:]
     private var clusterID: String?
-    /// By partition, or by slot until the number of partitions is known.
+    /// The leaders' names by partition, or by slot until the number of partitions is known.
     private var leaders: [Int: String] = [:]
     private var slotsPerLeader = 1
 
@@ -25,10 +25,10 @@ struct Topology: Sendable {
         self.discoversNodes = discoversNodes
     }
 
-    /// The given addresses that are, or may be, controllers.
+    /// The addresses in `given` that are, or may be, controllers.
     var mapSources: [ServerAddress] { given.filter { givenNodes[$0] == nil } }
 
-    /// The cluster ID that a discovered address must have; `nil` for a given address.
+    /// The cluster ID that the server at a discovered address must have; `nil` for an address in `given`.
     func requiredID(at address: ServerAddress) -> String? { given.contains(address) ? nil : clusterID }
 
     func leader(of key: Key) -> [ServerAddress]? { leaders[index(of: key)].flatMap { nodes[$0] } }
@@ -49,7 +49,7 @@ struct Topology: Sendable {
         slotsPerLeader = Slot.count / count
         for (index, partition) in map.partitions.enumerated() { leaders[index] = partition.leader }
         discovered = [:]
-        // Without an ID, as in older releases, a node cannot be distinguished from one of another cluster.
+        // Without a cluster ID, as in older releases, a discovered node could belong to another cluster.
         if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
             clusterID = String(id)
             for node in map.nodes {

@@ -8,11 +8,12 @@ extension HTTPClient {
     /// Sends a request once and collects the response, up to `Transport.maximumResponseLength`.
     ///
     /// The error alone does not show whether a request was sent: a reset or an unreachable host can occur before or
-    /// after. Only the delegate API of the HTTP client reports that.
+    /// after sending. Only the delegate API of the HTTP client reports whether it was sent.
     ///
-    /// The client must run on a single event loop. If a request and its connection are on different ones, the response
-    /// can overtake the end of the body, and AsyncHTTPClient 1.37 traps if the connection then closes.
-    /// - Parameter lastStart: when the request is withdrawn if it has no connection yet. Connecting continues.
+    /// The client must run on a single event loop. If a request and its connection are on different loops, the response
+    /// can arrive before the request body is complete, and AsyncHTTPClient 1.37 traps if the connection then closes.
+    /// - Parameter lastStart: when the request is withdrawn if it has no connection yet. The connection attempt
+    ///   continues.
     package func sendOnce(
         _ request: HTTPClient.Request, startingBy lastStart: NIODeadline? = nil, until deadline: NIODeadline,
         onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
@@ -35,14 +36,15 @@ extension HTTPClient {
             }
         } catch {
             var silence = TransportFailure(error)
-            // A deadline or a cancellation can overtake the report that the request was sent. Other errors cannot.
+            // A timeout or a cancellation can be reported before the delegate learns that the request was sent. Other
+            // errors cannot.
             if !silence.isLate, !silence.isCancelled { silence.isUnsent = !tracker.isSent.load(ordering: .acquiring) }
             throw silence
         }
     }
 
-    /// Like `sendOnce`, but streams the response. The request counts as unsent if its body, which must not be empty,
-    /// was withheld.
+    /// Like `sendOnce`, but streams the response. `body` must not be empty, because the request is reported as unsent
+    /// if the HTTP client never read it.
     package func stream(
         _ request: HTTPClientRequest, body: ByteBuffer, until deadline: NIODeadline
     ) async throws(TransportFailure) -> HTTPClientResponse {

@@ -8,10 +8,11 @@ internal import NIOSSL
 /// Connections to any server of a cluster, with the credentials that it requires. Each request is sent once. The
 /// connections close when the last reference is released.
 package final class Transport: Sendable {
-    /// Fits the largest value that a cluster can allow, as base64, with the surrounding JSON.
+    /// The response size limit in bytes. It fits the largest value that a cluster can allow, as base64, with the
+    /// surrounding JSON.
     package static let maximumResponseLength = 100 << 20
-    /// The longest time that a request waits for a connection. A running server accepts one immediately, even if it is
-    /// far away, so after this time another server is the better choice.
+    /// The maximum time that a request waits for a connection. A running server accepts connections immediately, even
+    /// if it is far away, so after this time another server is the better choice.
     private static let connecting: Duration = .seconds(2)
 
     package let access: Access
@@ -57,7 +58,8 @@ package final class Transport: Sendable {
         }
     }
 
-    /// Retries a request whose handshake failed, if the CA file has changed since. Such a request was never sent.
+    /// Runs `request`, and retries it once if its TLS handshake failed and the CA file has since changed. The retry is
+    /// safe because such a request was never sent.
     /// - Parameter request: receives the TLS settings, or `nil` to use those of the pools.
     private func verifying<Value>(
         _ request: (TLSConfiguration?) async throws(TransportFailure) -> Value

@@ -39,7 +39,7 @@ extension StoreClient {
             } catch {
                 guard error.kind == .conflict else { throw error }
             }
-            // A random pause keeps clients that collided from colliding again.
+            // A random delay keeps clients that collided from colliding again.
             guard await Attempts.wait(pause * Double.random(in: 0...1)) else {
                 throw StoreError.cancellation(isWrite: true, isSent: false)
             }

@@ -3,8 +3,8 @@ internal import Synchronization
 
 /// Serializes one client's updates of a key, so that they compete only with other clients.
 ///
-/// This is only an optimization: compare-and-swap keeps updates correct. An update that gives up therefore lets the
-/// next one start early. It holds one entry for each key that is being updated.
+/// This is only an optimization, because compare-and-swap keeps updates correct. An update that gives up may therefore
+/// let the next update start early. The serializer holds one entry for each key that is being updated.
 final class UpdateSerializer: Sendable {
     final class Turn: Sendable {
         fileprivate let ended: AsyncStream<Never>

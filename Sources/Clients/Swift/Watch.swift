@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// An event of a watch.
 public enum WatchEvent: Hashable, Sendable {
-    /// Changes before this one may be missing: list the keys now. All later changes are reported.
+    /// Earlier changes may have been missed, so list the keys now. All later changes are reported.
     case reset
     case change(Change)
 }
@@ -22,9 +22,10 @@ public struct Change: Hashable, Sendable {
     /// `nil` for a deletion, and when the watch doesn't include values.
     public var value: [UInt8]?
     public var version: Version
-    /// In milliseconds since 1970; `nil` when the value doesn't expire.
+    /// The expiry time in milliseconds since 1970; `nil` if the value does not expire.
     public var expiresAt: UInt64?
-    /// The same for all changes of one transaction, which arrive consecutively. `nil` for any other change.
+    /// The transaction's ID, which is the same for all of its changes. Those changes arrive consecutively. `nil` for a
+    /// change that is not part of a transaction.
     public var transaction: String?
     /// Whether this is the last change of its transaction that the watch delivers, or is not part of a transaction.
     /// Older servers do not mark the end of a transaction.
@@ -86,11 +87,11 @@ extension StoreClient {
 /// A stream of key changes, which continues until the task that reads it is cancelled.
 ///
 /// Changes to one key arrive in order. If the connection drops, the watch reconnects to any node and resumes at its
-/// position. Changes may then be repeated, which their versions reveal. The client's timeout applies only to the first
-/// connection. The watch throws `StoreError` if no server is reachable by then, or if something other than this store
-/// responds.
+/// position. Changes may then be repeated, so use their versions to detect duplicates. The client's timeout applies
+/// only to the first connection. The watch throws `StoreError` if no server is reachable by then, or if something other
+/// than this store responds.
 ///
-/// Only one task may read it at a time. A new iteration resumes at `position`.
+/// Only one task may read a watch at a time. A new iteration resumes at `position`.
 public final class Watch: AsyncSequence, Sendable {
     public typealias Element = WatchEvent
     public typealias Failure = StoreError
@@ -111,10 +112,10 @@ public final class Watch: AsyncSequence, Sendable {
         place = Mutex(Place(position: position, next: position))
     }
 
-    /// Where another watch can resume: `StoreClient.watch(after:)`.
+    /// The position at which another watch can resume, with `StoreClient.watch(after:)`.
     ///
-    /// All events before the current one count as processed. The current event counts as processed when the next one is
-    /// requested. `nil` until an event has arrived.
+    /// All events before the current event count as processed. The current event counts as processed when the next
+    /// event is requested. `nil` until an event has arrived.
     public var position: String? { place.locked { $0.position } }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(watch: self) }

@@ -4,7 +4,7 @@ package struct WatchTarget: Sendable {
     package let text: String
     package let isKey: Bool
     package let values: Bool
-    /// `nil` for the server's default.
+    /// The heartbeat interval; `nil` for the server's default.
     package var heartbeat: Duration?
     /// Whether heartbeats must report that the stream is behind.
     var needsProgress = false

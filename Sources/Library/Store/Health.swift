@@ -19,13 +19,13 @@ extension StoreNode {
         /// Why ``isReadyForRollout`` is false, as a sentence; `nil` if it is true.
         public let rolloutObstacle: String?
 
-        /// Whether the node can serve calls, and a rolling deploy may replace any other instance. Use it for the
+        /// Whether the node can serve calls, and a rolling deploy may replace any other instance. Use this for the
         /// readiness probe.
         ///
-        /// After a start, it waits until the node has caught up or its lost replicas are rebuilt, and until all other
-        /// replicas are up. The first instance to pass does not wait for missing ones. From then on it ignores the
-        /// other instances, so one that stops does not take them out of service. It is false while the node stops or
-        /// leaves the cluster.
+        /// After a start, this is false until the node has caught up or its lost replicas are rebuilt, and until all
+        /// other replicas are up. The first instance to become ready does not wait for missing instances. Once true, it
+        /// no longer depends on the other instances, so stopping one instance does not take the remaining ones out of
+        /// service. It is false while the node stops or leaves the cluster.
         public var isReadyForRollout: Bool { rolloutObstacle == nil }
 
         let hasJoined: Bool

@@ -18,7 +18,7 @@ public import ServiceLifecycle
 /// paused leader can overlap with its successor: pass the fencing token to other systems, or compare `owner` in a
 /// transaction.
 public struct LeaderElection: Service {
-    /// The pause between two terms, which keeps failing work from running in a tight loop.
+    /// The delay between two terms, which keeps failing work from running in a tight loop.
     private static let pause: Duration = .seconds(1)
 
     private let name: String
@@ -51,7 +51,7 @@ public struct LeaderElection: Service {
     }
 
     /// Takes part in the election until a graceful shutdown or a cancellation. A leader then waits for its work to
-    /// return, and resigns, so that the next one starts immediately.
+    /// return, and resigns, so that the next leader starts immediately.
     ///
     /// If the work returns, the lock is lost, or the store fails, the instance rejoins the election a second later.
     /// - Throws: after resigning, any other error of the work. A `StoreError` ends the service only if a retry cannot

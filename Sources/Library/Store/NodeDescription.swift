@@ -50,8 +50,8 @@ package struct NodeDescription {
         return configuration
     }
 
-    /// Converts the problems to a `Failure`. Where a message suggests a setting of the configuration file, it names the
-    /// corresponding argument instead.
+    /// Converts the problems to a `Failure`, and replaces the configuration settings that the messages suggest with the
+    /// corresponding arguments of `StoreNode.init`.
     static func failure(_ problems: ConfigurationProblems) -> StoreNode.Failure {
         StoreNode.Failure(
             problems.description.replacing("$.cluster.security_folder", with: "securityDirectory")
@@ -101,7 +101,7 @@ package struct NodeDescription {
         host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 
-    /// The program may change its working directory while the node runs.
+    /// Makes a path absolute, because the application may change its working directory while the node runs.
     private func absolute(_ path: String) -> String {
         path.isEmpty || path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
     }

@@ -6,10 +6,11 @@ import Synchronization
 
 /// Runs a node's assembly, and turns both a graceful shutdown and a cancellation into an orderly stop.
 final class NodeRunner: Sendable {
-    /// How long a stopping node waits for the holders of locks and sessions, and then again for requests in progress.
+    /// How long a stopping node waits for the holders of locks and sessions. It then waits as long again for requests
+    /// in progress.
     private static let gracePeriod = Duration.seconds(10)
 
-    /// Returns, and so shuts its group down, when the stream is finished.
+    /// A service that returns when `signal` finishes, and thereby shuts its group down.
     private struct Trigger: Service {
         let signal: AsyncStream<Never>
 
@@ -60,9 +61,9 @@ final class NodeRunner: Sendable {
         if case .failure(let error) = result, !(error is CancellationError) { throw StoreNode.Failure(error) }
     }
 
-    /// When one service of a group fails, the group cancels all the other services together, so the holders may only
-    /// just have begun to clean up. The node releases nothing for them, because it cannot know that their work has
-    /// ended.
+    /// Waits up to `gracePeriod` for the running calls of `withLock` and `withSession` to return. When one service of a
+    /// group fails, the group cancels all other services together, so these calls may only just have begun to clean up.
+    /// The node does not release their locks and keys itself, because it cannot know that their work has ended.
     private func awaitHolders() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
         while frontEnd.holders.count > 0, frontEnd.listener != nil {

@@ -41,16 +41,16 @@ public final class StoreNode: Service {
     /// The node's name in its cluster.
     public let name: String
 
-    /// The cluster's keys, reached through this node without HTTP.
+    /// A client that reaches the cluster's keys through this node, without HTTP.
     ///
-    /// It has the API, limits and outcomes of any `StoreClient`, and a timeout of 10 seconds. It needs no token, and
-    /// may use every key. It never fails over: while this node is not running or has no quorum, calls wait until their
-    /// timeout. It remains valid when the node runs again.
+    /// The client has the API, limits and outcomes of any `StoreClient`, and a timeout of 10 seconds. It needs no
+    /// token, and may use every key. It never fails over: while this node is not running or has no quorum, calls wait
+    /// until their timeout. It remains valid when the node runs again.
     public let store: StoreClient
 
-    /// The cluster's configuration as a file, for commands that need one, such as `kv security init --config`. For a
-    /// node that was created from values, the other members' backends and settings are placeholders. It includes
-    /// the secret options of backends.
+    /// The cluster's configuration as JSON, for commands that need a configuration file, such as
+    /// `kv security init --config`. For a node that was created from values, the other members' backends and settings
+    /// are placeholders. The text includes the secret options of backends.
     public let configurationJSON: String
 
     private static let pollInterval: Duration = .milliseconds(50)

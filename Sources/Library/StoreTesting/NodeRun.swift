@@ -1,7 +1,7 @@
 import KVStore
 import Synchronization
 
-/// One run of a node, in a task that only `cancel` and `stop` end.
+/// One run of a node, in a detached task that only `cancel` and `stop` can cancel.
 final class NodeRun: Sendable {
     private final class Flag: Sendable {
         let isSet = Atomic(false)

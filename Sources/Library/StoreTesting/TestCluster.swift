@@ -87,7 +87,7 @@ public actor TestCluster {
                 controlPort: ports[3 * index + 2].number)
         }
         let directory = FileManager.default.temporaryDirectory.appending(path: "kvstore-test-\(UUID().uuidString)")
-        // A cluster forms in a few rounds of heartbeats.
+        // Shorten the heartbeat interval, because forming a cluster takes a few rounds of heartbeats.
         let settings = settings.merging(["cluster.heartbeat_ms": 100]) { given, _ in given }
         nodes = try members.map { member in
             let description = NodeDescription(
@@ -130,7 +130,7 @@ public actor TestCluster {
         }
     }
 
-    /// - Returns: the first failure.
+    /// Stops all nodes and deletes their data. Returns the first failure.
     func remove() async -> (any Error)? {
         var failure: (any Error)?
         for run in runs.values { run.cancel() }

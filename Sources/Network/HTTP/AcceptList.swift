@@ -6,7 +6,7 @@ package struct AcceptList {
 
     package init(_ field: String?) { self.field = (field ?? "")[...].utf8 }
 
-    /// Whether the list names this lowercase value with a weight above 0. Wildcards do not count.
+    /// Whether the list contains this lowercase value with a weight above 0. Wildcards are ignored.
     package func names(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
 
     /// Whether gzip is acceptable and has at least the weight of `identity` (RFC 9110, 12.5.3).
@@ -34,7 +34,8 @@ package struct AcceptList {
         return lowest
     }
 
-    /// Removes one part and returns it without surrounding whitespace. Unlike `split`, it allocates nothing.
+    /// Removes the bytes through the next separator, and returns them without the separator or surrounding whitespace.
+    /// Unlike `split`, this allocates nothing.
     private static func take(upTo separator: Unicode.Scalar, from bytes: inout Bytes) -> Bytes {
         let end = bytes.firstIndex(of: UInt8(ascii: separator)) ?? bytes.endIndex
         var part = bytes[..<end].drop(while: isSpace)

@@ -1,5 +1,6 @@
-/// The host names that clients may use for a server. Another site can point one of its names at this machine, so that
-/// its pages make browsers send requests here (DNS rebinding). Such requests carry that site's name in `Host`.
+/// The host names that clients may use for a server. This defends against DNS rebinding, in which a malicious site
+/// points its own name at this machine so that its pages can send requests here. Such requests carry that site's name
+/// in `Host`.
 public struct AcceptedHosts: Hashable, Sendable {
     private let names: Set<String>
 

@@ -15,7 +15,8 @@ package final class AuditedRequest {
     /// Carries the client's address in a forwarded request. Older servers reject unknown headers that begin with `kv-`.
     package static let clientHeader = "x-kv-client"
 
-    /// Single-key writes, reads that use POST, and traffic between the cluster's processes.
+    /// The paths that are not audited: single-key writes, reads that use POST, and traffic between the cluster's
+    /// processes.
     private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
     private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/session", "/redis/describe"]
     private static let actions = [
@@ -27,7 +28,8 @@ package final class AuditedRequest {
         "POST /backup/report": "snapshot.report", "GET /tokens/backup": "token.export",
     ]
     private static let reports = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
-    /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
+    /// The query parameters to record. Any other could hold a value or a secret. `prefix` is last because it is free
+    /// text.
     private static let recordedParameters = [
         "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
         "stopped", "replace", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all",
@@ -35,18 +37,18 @@ package final class AuditedRequest {
     ]
 
     package let action: String
-    /// An endpoint can add details that it has parsed from the body.
+    /// The object of the action, as `name=value` pairs. An endpoint can add details that it has parsed from the body.
     package var target: String
     /// Set when another process has responded, and has therefore recorded the action.
     package var isForwarded = false
-    /// Set if a polled request has changed nothing.
+    /// Set if the request is a repeated poll that changed nothing.
     package var isRepetition: Bool = false
     package private(set) var client = ""
     private var via: String?
     /// The outcome to record if the request succeeds.
     private var success: AuditRecord.Outcome = .ok
     private var prefix: String?
-    /// Whether a prefix delete has a cursor. Any client can forge one.
+    /// Whether a prefix delete has a cursor, and so may continue an earlier request. Any client can forge a cursor.
     private var mayContinue: Bool = false
 
     /// `nil` for a request that is not audited.
@@ -66,7 +68,8 @@ package final class AuditedRequest {
         } else {
             if path == "/keys", isSet("dry_run") { return nil }
             mayContinue = path == "/keys" && parameters["cursor", default: ""] != ""
-            // A restore raises the floor of every partition, starting with the first.
+            // A restore raises the version floor of every partition, starting with partition 0. Audit only that first
+            // request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
             let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
@@ -103,7 +106,7 @@ package final class AuditedRequest {
         func record(_ outcome: AuditRecord.Outcome) async {
             let token = common.security.access == nil ? nil : request.grant.name
             if action == "keys.delete_prefix" {
-                // The port changes with each connection.
+                // Omit the port, which changes with each connection.
                 let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
                 let isKnown = common.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
                 if isKnown, mayContinue { return }
@@ -123,7 +126,8 @@ package final class AuditedRequest {
         }
     }
 
-    /// A restore covers no more keys than its token may write, whatever its client reports.
+    /// Narrows the recorded prefix to the token's prefix. A restore cannot cover more keys than its token may write,
+    /// whatever its client reports.
     private func limitPrefix(to grant: Grant) {
         guard !(prefix ?? "").utf8.starts(with: grant.prefix) else { return }
         let others = String(
@@ -132,14 +136,14 @@ package final class AuditedRequest {
         target = others.isEmpty || others.hasSuffix(" ") ? others + limit : "\(others) \(limit)"
     }
 
-    /// `nil` if the request had no effect.
+    /// The outcome to record after `error`; `nil` if the request had no effect.
     private func outcome(after error: any Error) -> AuditRecord.Outcome? {
         guard let problem = error as? Problem, problem.outcome != .unknown else { return .unknown }
-        // A token with a prefix may not raise the version floor, but its restore continues without that.
+        // A token with a prefix may not raise the version floor, but its restore continues anyway.
         return action == "snapshot.restore" && problem.status == .forbidden ? .started : nil
     }
 
-    /// The endpoint rejects a malformed query.
+    /// Parses the query leniently, because the endpoint rejects a malformed query.
     private static func parameters(in query: Substring?) -> [String: String] {
         var parameters: [String: String] = [:]
         for pair in (query ?? "").utf8.split(separator: UInt8(ascii: "&")) {

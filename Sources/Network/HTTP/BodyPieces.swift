@@ -9,7 +9,7 @@ enum BodyPieces {
 
     static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + length, count) }
 
-    /// The piece in the chunked transfer coding. An empty one ends the body.
+    /// Encodes a piece in the chunked transfer coding. An empty piece ends the body.
     static func chunk(_ piece: ByteBuffer) -> ByteBuffer {
         var chunk = ByteBufferAllocator().buffer(capacity: piece.readableBytes + 12)
         chunk.writeString(String(piece.readableBytes, radix: 16))
@@ -45,7 +45,7 @@ enum BodyPieces {
 }
 
 extension ResponseBody {
-    /// For a body that may be large.
+    /// Creates a body that is written in pieces if it is large.
     package static func inPieces(_ buffer: ByteBuffer) -> ResponseBody {
         BodyPieces.body(count: buffer.readableBytes) {
             buffer.getSlice(at: buffer.readerIndex + $0.lowerBound, length: $0.count) ?? ByteBuffer()

@@ -8,7 +8,7 @@ package final class BodyReader {
     /// The memory cost of one body byte: it is held as received, as a JSON string and as a decoded value.
     static let costPerByte = 3
 
-    /// Set once the sender is known, before anything is read.
+    /// The request's memory reservation. Set once the sender is known, before anything is read.
     var lease: MemoryLease?
     private let request: Request
     private let limits: HTTPServerLimits
@@ -50,9 +50,9 @@ package final class BodyReader {
         return body
     }
 
-    /// Charges each part to the memory budget before keeping it and reading the next. Charging the declared length
-    /// would let a sender hold the budget without sending anything, and waiting for memory would leave uncounted parts
-    /// buffered in the connection.
+    /// Reads the body, and charges each part to the memory budget before keeping it and reading the next. Charging the
+    /// declared length would let a sender hold the budget without sending anything. Waiting for memory would leave
+    /// uncounted parts buffered in the connection.
     /// - Returns: `nil` if the budget is exhausted.
     private func gather(upTo limit: Int) async throws -> ByteBuffer? {
         func charge(_ bytes: Int) throws -> Bool {

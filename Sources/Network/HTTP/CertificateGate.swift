@@ -70,12 +70,13 @@ package final class CertificateGate: Sendable {
         return await standing(of: presented, certificates).permits(.participate)
     }
 
-    /// A separate controller is not listed in any map. `kv up` uses a process's own certificate before there is a map.
+    /// Returns the standing of the presented certificate. Two certificates count as members without being in the map: a
+    /// separate controller's, which no map lists, and this process's own, which `kv up` uses before there is a map.
     private func standing(of presented: Credential, _ own: ClusterCertificates) async -> Standing {
         presented.standing(among: await members()) { $0 == "controller" || $0 == own.name ? .member : .unknown }
     }
 
-    /// `nil` if the certificate's CA may no longer be trusted.
+    /// Returns the client's certificate; `nil` if its CA may no longer be trusted.
     private static func certificate(of channel: any Channel, _ own: ClusterCertificates) async throws -> Credential? {
         guard own.isTrusted(channel) else { return nil }
         if channel.eventLoop.inEventLoop { return channel.credential() }

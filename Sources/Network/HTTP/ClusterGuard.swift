@@ -5,16 +5,17 @@ internal import Synchronization
 /// map can lead to a different cluster.
 final class ClusterGuard: Sendable {
     private let lookUp: @Sendable () async -> String?
-    /// The result of the last lookup, or 0.
+    /// This server's cluster ID from the last lookup, or 0.
     private let cached = Atomic<UInt64>(0)
 
     /// - Parameter lookUp: returns the ID in decimal, or `nil` while the server has no cluster map.
     init(_ lookUp: @escaping @Sendable () async -> String? = { nil }) { self.lookUp = lookUp }
 
-    /// Costs one atomic load. If it returns `false`, `check` decides.
+    /// Whether `id` is the cached cluster ID. Costs one atomic load. If this returns `false`, call `check`.
     func recognizes(_ id: UInt64) -> Bool { id != 0 && id == cached.load(ordering: .relaxed) }
 
-    /// - Throws: 400 for a malformed ID, 421 for another cluster's, and 503 while this server has none.
+    /// Checks the value of a `KV-Cluster-ID` header.
+    /// - Throws: 400 for a malformed ID, 421 for another cluster's ID, and 503 while this server has no cluster ID.
     func check(_ field: String?) async throws(Problem) {
         guard let field else { return }
         guard let wanted = Self.parse(field.utf8) else {
@@ -35,7 +36,7 @@ final class ClusterGuard: Sendable {
         }
     }
 
-    /// A decimal number that fits in 64 bits.
+    /// Parses a decimal number that fits in 64 bits.
     static func parse(_ digits: some Collection<UInt8>) -> UInt64? {
         var id: UInt64 = 0
         for byte in digits {

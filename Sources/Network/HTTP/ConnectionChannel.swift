@@ -22,8 +22,8 @@ struct ConnectionChannel: ServerChildChannel {
     /// to distinguish a slow client, which is still reading its response, from a dead one.
     private static let unsentLowWatermark = 128 << 10
 
-    /// Serving starts here rather than in `handle`. A stopping server drops connections that it has accepted but not
-    /// yet handled, and dropping a connection that no task serves would crash the process.
+    /// Sets up the pipeline and starts serving. Serving cannot wait for `handle`: a stopping server drops connections
+    /// that it has accepted but not yet handled, and dropping a connection that no task serves would crash the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.closeOnExec()
         common.shutdownState.socketOpened()

@@ -4,25 +4,25 @@ internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Manages a connection after the HTTP parser in the pipeline:
-/// - If the parser rejects a request, which then never reaches a handler, it sends a problem document and closes the
-///   connection.
-/// - It sends `100 Continue` to clients that wait for it before sending a body.
-/// - It flushes pending output before the connection closes.
-/// - It closes idle connections.
+/// Manages a connection, from its position after the HTTP parser in the pipeline:
+/// - Sends a problem document and closes the connection if the parser rejects a request, because such a request never
+///   reaches a handler.
+/// - Sends `100 Continue` to clients that wait for it before sending a body.
+/// - Flushes pending output before the connection closes.
+/// - Closes idle connections.
 final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// A body with a longer declared length gets no `100 Continue`, so it is rejected before it is sent.
+    /// The largest `Content-Length` that gets a `100 Continue`. A longer body is rejected before the client sends it.
     private static let maximumContinueLength = 256 << 20
     /// How long a closing connection waits for a client that reads nothing. Process shutdown waits for this.
     private static let endingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let shutdownGracePeriod = Duration.milliseconds(300)
-    /// How long a dismissed connection discards input, unless the client closes it first.
+    /// How long `dismiss` keeps discarding input, unless the client closes the connection first.
     private static let linger = TimeAmount.milliseconds(500)
     /// How long a connection may stay unauthenticated when the server is near its connection limit.
     private static let tokenTimeout = TimeAmount.seconds(1)
@@ -35,27 +35,30 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The number of requests that have begun to arrive and whose responses are not completely written.
     private var responsesOwed = 0
     private var isReceiving = false
-    /// The problem to send after the responses to earlier requests. Once it is set, nothing more is read.
+    /// The problem to send after the responses to earlier requests. Once it is set, no more input is read.
     private var refusal: Problem?
     private var isRefused = false
-    /// The connection closes as soon as the pending output has been sent. Nothing more is read.
+    /// Whether the connection closes as soon as the pending output has been sent. No more input is read.
     private(set) var isEnding = false
     /// Whether bytes have arrived since the last response, which means that a request has begun.
     private var hasBegun = true
-    /// The client uses HTTP/1.0, which has no chunked encoding: closing the connection ends the body.
+    /// Whether the client uses HTTP/1.0, which has no chunked encoding, so closing the connection ends the body.
     private var isHTTP10Client = false
-    /// The connection closes with its next response, or soon if no request follows, such as during server shutdown.
+    /// Whether the connection closes after its next response, or soon if no request follows. Server shutdown sets this,
+    /// for example.
     private var isLast = false
-    /// The head of the current response was written without `Connection: close`, so another request may follow.
+    /// Whether the head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
     /// When the client last sent or read data, or the server last wrote a response.
     private(set) var lastActivity = NIODeadline.now()
     /// The number of written bytes that the OS had not accepted at the last check.
     private var unsent = 0
     private var idleCheck: Scheduled<Void>?
-    /// Set until the connection has authenticated a request, if the server requires that.
+    /// The timer for `tokenTimeout`. If the server requires tokens, it runs until the connection has authenticated a
+    /// request.
     private var tokenCheck: Scheduled<Void>?
-    /// Set while the latest request came from a read-only token.
+    /// This connection's entry in the connection limit of read-only tokens. Set while the latest request came from such
+    /// a token.
     private var readerPlace: ConnectionLimit.Place?
 
     init(_ common: SharedServerState, encoder: ChannelHandlerContext) {
@@ -92,9 +95,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: - Timeouts
 
-    /// The time after which an inactive connection is closed. Proxies and clients keep idle connections for their next
-    /// request, which fails if the server closes the connection at that moment. So idle connections have a longer
-    /// limit, and clients usually close them first.
+    /// The time after which an inactive connection is closed. Proxies and clients keep a connection open for their next
+    /// request, which fails if the server closes the connection at that moment. The limit is therefore longer between
+    /// requests, so that the client usually closes first.
     private var idleLimit: TimeAmount {
         let limit = common.limits.idleTimeout
         if isEnding { return TimeAmount(min(limit, ConnectionGuard.endingTimeout)) }
@@ -107,8 +110,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in self?.checkIdle() }
     }
 
-    /// Closes the connection if it has been inactive for too long. Handling a request may take any time, and a client
-    /// may read its response slowly, but a request must arrive, and the client must read something.
+    /// Closes the connection if it has been inactive for too long. The server may take any time to handle a request,
+    /// and the client may read the response slowly. The client must, however, keep sending its request and keep
+    /// reading.
     private func checkIdle() {
         guard let context, context.channel.isActive else { return }
         let before = unsent
@@ -135,8 +139,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Connections that never authenticate must not lock out those that would. A request that needs no token, such as
-    /// a probe, still gets its response.
+    /// Closes an unauthenticated connection if the server is near its connection limit, so that such connections cannot
+    /// lock out valid clients. A request that needs no token, such as a probe, still gets its response.
     private func checkToken() {
         guard let context, !isEnding else { return }
         let limit = common.limits.maximumConnections
@@ -184,7 +188,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if isLast, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
-    /// Gives a busy client the chance to have one more request served before its connection is dismissed.
+    /// Waits briefly for one more request from a recently active client, and dismisses the connection if none arrives.
     private func awaitFinalRequest(_ context: ChannelHandlerContext) {
         let wait = TimeAmount(ConnectionGuard.shutdownGracePeriod) - (NIODeadline.now() - lastActivity)
         guard wait > .zero else { return dismiss(.shuttingDown, context) }
@@ -196,8 +200,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Closes a connection that has no outstanding response. A request may be in flight, so a `not_applied` response is
-    /// sent in advance and further input is discarded. The close is staged, because a reset could discard that response
-    /// (RFC 9112, 9.6).
+    /// sent in advance and further input is discarded. The output is closed before the input, because a TCP reset could
+    /// discard that response (RFC 9112, 9.6).
     private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
         guard !isEnding, let encoder else { return }
         isEnding = true
@@ -228,8 +232,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         lastActivity = .now()
     }
 
-    /// Reports a truncated body to its reader, which would otherwise mistake the closed connection for the end of the
-    /// body.
+    /// Reports a truncated body to the body's reader, which would otherwise mistake the closed connection for the end
+    /// of the body.
     private func reportTruncatedBody(_ context: ChannelHandlerContext) {
         guard isReceiving else { return }
         isReceiving = false
@@ -350,7 +354,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Counts a large write against the response budget until the socket has accepted it or the connection has closed.
+    /// Charges a large write to the response budget until the socket has accepted the bytes or the connection has
+    /// closed.
     private func charging(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
@@ -369,8 +374,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if refusal != nil { sendRefusal() }
     }
 
-    /// Closes the connection, or its output, once all written bytes have been sent or the client stops reading them. A
-    /// caller may therefore write a response and close immediately.
+    /// Closes the connection, or only its output, once all written bytes have been sent or the client stops reading
+    /// them. A caller may therefore write a response and close immediately.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if mode == .all { isEnding = true }
         guard mode != .input, let encoder, unsentBytes(context) > 0 else {

@@ -30,8 +30,8 @@ final class DateField: Sendable {
         }
     }
 
-    /// The date in the format of RFC 9110: `Sun, 06 Nov 1994 08:49:37 GMT`. The names don't depend on the process's
-    /// locale.
+    /// The date in the format of RFC 9110: `Sun, 06 Nov 1994 08:49:37 GMT`. The day and month names do not depend on
+    /// the locale.
     static func text(_ second: time_t) -> String {
         var second = second
         var parts = tm()

@@ -17,9 +17,9 @@ package struct Document: Sendable {
     package var status: HTTPResponse.Status
     /// The version of the response's record, sent as its `ETag`.
     package var version: Version?
-    /// The body is the JSON form of a record that also has a raw form: each form has its own `ETag`.
+    /// Whether the body is the JSON form of a record that also has a raw form. Each form has its own `ETag`.
     package var isJSONForm = false
-    /// The form depends on `Accept`, which caches must know.
+    /// Whether to send `Vary: Accept`, so that caches know that the body's form depends on `Accept`.
     package var variesByAccept = false
     /// The leader that executed the request.
     package var leader: String?
@@ -29,9 +29,9 @@ package struct Document: Sendable {
     /// Additional header fields.
     package var fields: [HTTPField]
     package var body: [UInt8]
-    /// Set if `body` is only the first part of a streamed body: waits for the next part.
+    /// Waits for the next part of a streamed body. Set if `body` is not the last part.
     package var rest: (@Sendable () async -> (part: [UInt8], isLast: Bool))?
-    /// Accounts for a large body until the connection takes it over.
+    /// The memory reservation for a large body, held until the connection accounts for that memory.
     package var lease: MemoryLease?
 
     package init(
@@ -61,7 +61,7 @@ package struct Document: Sendable {
         return Response(status: status, headers: headers, body: BodyPieces.body(of: self))
     }
 
-    /// The same document with the next part of its streamed body; `nil` after the last one.
+    /// The same document with the next part of its streamed body; `nil` after the last part.
     func next() async -> Document? {
         guard let (part, isLast) = await rest?() else { return nil }
         var next: Document = self
@@ -74,9 +74,9 @@ package struct Document: Sendable {
     /// Whether RFC 9110 forbids a body, and with it `Content-Length`.
     private var isBodiless: Bool { status == .noContent || status == .notModified }
 
-    /// Appends the whole response in its wire format, including `lines`, which every response carries. Names and values
-    /// are not checked for line breaks and must not contain any. That holds for `HTTPField`, node names and valid
-    /// request IDs.
+    /// Appends the whole response in its wire format, including `lines`, the header lines that every response has.
+    /// Header names and values must not contain line breaks, and this is not checked. `HTTPField`, node names and valid
+    /// request IDs cannot contain any.
     func write(to bytes: inout ByteSink, lines: [UInt8], requestID: String, isHead: Bool, ends: Bool) {
         writeStatus(to: &bytes)
         if let version {

@@ -1,9 +1,10 @@
 internal import NIOCore
 
-/// Encodes the responses of one connection. Small ones reuse the memory of the previous one.
+/// Encodes the responses of one connection. A small response reuses the previous response's buffer.
 struct DocumentEncoder {
     private static let headBytes: Int = 512
-    /// An idle connection keeps at most twice this much.
+    /// The largest response, in bytes, whose buffers are kept for reuse. An idle connection keeps at most twice this
+    /// much.
     private static let reusedBytes: Int = 1 << 10
 
     private let dates: DateField

@@ -7,7 +7,7 @@ package import KVProtocols
 package enum EntityTags: Hashable, Sendable {
     /// The field is `*`.
     case any
-    /// The tags that are versions. Any other tag can't match, and is left out.
+    /// The tags that are versions. Other tags cannot match, and are omitted.
     case versions(strong: [Version], weak: [Version])
 
     package enum Form: Sendable {
@@ -41,7 +41,7 @@ package enum EntityTags: Hashable, Sendable {
         self = .versions(strong: strong, weak: weak)
     }
 
-    /// The comparison of `If-None-Match`: weak and strong tags are equal.
+    /// The weak comparison that `If-None-Match` uses: both weak and strong tags can match.
     package func matchesWeakly(_ version: Version) -> Bool {
         switch self {
         case .any: true
@@ -58,7 +58,7 @@ package enum EntityTags: Hashable, Sendable {
         }
     }
 
-    /// The comparison of `If-Match`: a weak tag never matches.
+    /// The strong comparison that `If-Match` uses: a weak tag never matches.
     package func matchesStrongly(_ version: Version) -> Bool {
         switch self {
         case .any: true
@@ -68,7 +68,7 @@ package enum EntityTags: Hashable, Sendable {
 }
 
 extension Version {
-    /// The suffix of the version in the tag of a JSON form.
+    /// The suffix that follows the version in the entity tag of a JSON response.
     static let jsonForm: StaticString = "-json"
 
     /// The version as in the `ETag` field: its text form in double quotes.

@@ -28,10 +28,10 @@ package final class EventStreams: Sendable {
     /// shutdown does not reach.
     package func end() { isEnding.store(true, ordering: .relaxed) }
 
-    /// Whether the stream has to end. Every writer of a stream checks this at least twice a second.
+    /// Whether the stream must end. Every stream's writer checks this at least twice a second.
     package var isOver: Bool { isEnding.load(ordering: .relaxed) || Task.isCancelled }
 
-    /// A streaming response, which `body` writes until it returns or the client's token is revoked.
+    /// Creates a streaming response, which `body` writes until it returns or the client's token is revoked.
     /// - Throws: 503 if too many streams are open.
     package func stream(
         for client: Client, _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
@@ -66,7 +66,8 @@ package final class EventStreams: Sendable {
 
 private struct TokenRevoked: Error {}
 
-/// Ends a stream whose client's token is no longer valid. Streams send something at least once a second.
+/// Ends a stream when its client's token is no longer valid. The token is checked on each write, and streams write at
+/// least once a second.
 private struct GrantedWriter: ResponseBodyWriter {
     var base: any ResponseBodyWriter
     let isStillGranted: @Sendable () -> Bool

@@ -3,13 +3,13 @@ internal import KVLimits
 internal import KVSecurity
 internal import NIOCore
 
-/// Offers each request on a connection to a `FastPath` first, working on the raw bytes before the general path's
-/// parser. It handles one request at a time. Requests that a client sends before it has its response, or without
-/// reading earlier responses, wait here, and reading from the socket stops.
+/// Offers each request on a connection to a `FastPath` first, working on the raw bytes before they reach the general
+/// path's parser. Handles one request at a time. If a client pipelines requests, or does not read earlier responses,
+/// its requests wait here and reading from the socket stops.
 ///
-/// Other requests are passed to the parser, one at a time as long as it is clear where each ends, so the next request
-/// may use the fast path again. After a request that `RequestHead.find` leaves to the parser, or that the client marks
-/// as its last, the connection switches to the parser permanently.
+/// Requests that no fast path accepts go to the parser, one at a time as long as it is clear where each ends, so the
+/// next request may use the fast path again. The connection switches to the parser permanently after a request that
+/// `RequestHead.find` cannot parse, or that the client marks as its last.
 final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -22,12 +22,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         case open
         case receiving(RequestHead)
         case responding(isHead: Bool)
-        /// The general path has a request of which this many bytes are still to come.
+        /// A request is being forwarded to the general path, and this many of its bytes remain.
         case passing(Int)
         case general
     }
 
-    /// In bytes. Longer heads go to the parser, which has its own limits.
+    /// The maximum length of a request head in bytes. Longer heads go to the parser, which has its own limits.
     private static let longestHead = 8 << 10
 
     private let routes: [FastRoute]
@@ -38,19 +38,19 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var state = State.open
     /// Unprocessed bytes: the beginning of a request, or requests that wait for an earlier response.
     private var received = ByteBuffer()
-    /// Accounts for the memory of a large body until the response is ready.
+    /// The memory reservation for a large request body, held until the response is ready.
     private var bodyLease: MemoryLease?
     private var started = NIODeadline.now()
     private var isAdvancing = false
     private var hasPassedOn = false
     private var isReadHeld = false
     private var endsWhenResponded = false
-    /// The client has closed its side. The general path is notified once no responses are pending here.
+    /// Whether the client has closed its side. The general path is notified once no responses are pending here.
     private var isInputEnded = false
-    /// The last accepted `Host`: the next request usually has the same.
+    /// The last accepted `Host` value, cached because the next request usually repeats it.
     private var acceptedHost: String?
     private var context: ChannelHandlerContext?
-    /// Cached, which is cheaper than getting it from the context each time.
+    /// The channel, cached because that is cheaper than getting it from the context each time.
     private var channel: (any Channel)?
     /// The ID of the request in progress.
     private var requestID: String = ""
@@ -110,7 +110,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if connection.isEnding || received.readableBytes == 0 { received = ByteBuffer() }
     }
 
-    /// Returns `false` if processing must wait for another event.
+    /// Advances the state machine by one step. Returns `false` if processing must wait for another event.
     private func step(_ context: ChannelHandlerContext) -> Bool {
         switch state {
         case .open:

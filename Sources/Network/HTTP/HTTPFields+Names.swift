@@ -7,7 +7,7 @@ extension HTTPField.Name {
     package static let kvLeader = fixed("KV-Leader")
     /// When a raw value expires, in milliseconds since 1970.
     package static let kvExpiresAt = fixed("KV-Expires-At")
-    /// The cluster for which a request is meant.
+    /// The ID of the cluster that a request is intended for.
     static let kvClusterID = fixed("KV-Cluster-ID")
     package static let requestID = fixed("X-Request-Id")
     package static let lastEventID = fixed("Last-Event-ID")
@@ -28,7 +28,8 @@ extension HTTPField {
     package static let prometheus = HTTPField(name: .contentType, value: "text/plain; version=0.0.4; charset=utf-8")
     package static let connectionClose = HTTPField(name: .connection, value: "close")
 
-    /// Sent with every response, including errors, because no stored value may be interpreted as a page or a script.
+    /// The security headers. They are sent with every response, including errors, because a browser must never
+    /// interpret a stored value as a page or a script.
     static let security: [HTTPField] = [
         HTTPField(name: .xContentTypeOptions, value: "nosniff"),
         HTTPField(name: .contentSecurityPolicy, value: "default-src 'self'"),
@@ -39,7 +40,8 @@ extension HTTPField {
 }
 
 extension HTTPField {
-    /// For a streamed response. By default, nginx holds it back until it has filled a buffer.
+    /// The header that disables proxy buffering of a streamed response. By default, nginx delays a response until its
+    /// buffer is full.
     package static let unbuffered: [HTTPField] =
         Name("X-Accel-Buffering").map { [HTTPField(name: $0, value: "no")] } ?? []
 }

@@ -119,8 +119,8 @@ package struct HTTPServer: Service {
         do {
             try await writer.write(response: response.head, body: isBare ? ResponseBody() : response.body)
         } catch {
-            // An incomplete response closes the connection, whatever the error was. For example, an error on a
-            // connection to a node implies nothing about the client's connection.
+            // An incomplete response must close the connection. The original error is replaced because it may concern
+            // another connection, such as one to a node.
             throw ConnectionEnd()
         }
         // The connection now accounts for the bytes that the client has not read.
@@ -137,7 +137,8 @@ package struct HTTPServer: Service {
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
-            // Checked first, because the client would assume that any other rejection came from its own cluster.
+            // Check the cluster ID first, because the client would assume that any other rejection came from its own
+            // cluster.
             try await common.cluster.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, common.hosts)
             try request.requirePlainBody()
@@ -159,7 +160,8 @@ package struct HTTPServer: Service {
             try await route.inputs(of: request.method)?.check(request)
             let response = try await perform(&request, route, channel)
             let length = response.body.contentLength ?? 0
-            // Other methods may have changed data by now, so their endpoints reserve memory beforehand.
+            // Only a GET can still be rejected here. Other methods may already have changed data, so their endpoints
+            // reserve memory beforehand.
             if request.method == .get { try request.lease.require(length) }
             request.lease.settle(at: length)
             return response

@@ -3,11 +3,11 @@ internal import KVLimits
 /// The limits of one HTTP server. A request that exceeds a limit gets a 413, 431 or 408 response, or its connection is
 /// closed.
 public struct HTTPServerLimits: Hashable, Sendable {
-    /// A connection is closed after this time if its request does not arrive, or its client does not read the response.
+    /// How long a connection stays open while its request does not arrive, or its client does not read the response.
     public var idleTimeout: Duration
-    /// A connection without further requests is closed after this time, if it is longer than `idleTimeout`.
+    /// How long a connection stays open between requests. Ignored if shorter than `idleTimeout`.
     public var keepAlive: Duration
-    /// A request whose body takes longer than this plus one second per 64 KiB fails with 408.
+    /// The time allowed for receiving a body, plus one second per 64 KiB. A slower request fails with 408.
     public var bodyTimeout: Duration
     /// The maximum length of one header field, in bytes.
     public var maximumHeaderFieldLength: Int
@@ -21,7 +21,7 @@ public struct HTTPServerLimits: Hashable, Sendable {
     public var maximumDiscardedLength: Int
     /// The memory limit for large responses in flight, in bytes. Beyond it, large responses are rejected with 503.
     public var maximumResponseBytes = MemoryBudget.defaultLimit
-    /// The same for large request bodies.
+    /// The memory limit for large request bodies, in bytes. Beyond it, large requests are rejected with 503.
     package var maximumRequestBytes = MemoryBudget.defaultLimit
 
     public init(

@@ -1,7 +1,8 @@
 /// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also runs the
 /// node's heartbeats and other clients.
 package enum LargeWork {
-    /// For fewer bytes, switching threads would cost more than it saves.
+    /// The size from which work moves to another thread. For fewer bytes, switching threads would cost more than it
+    /// saves.
     package static let minimumBytes: Int = 64 << 10
 
     /// Runs `body` on the shared thread pool if it handles many bytes, and otherwise on the current thread.
@@ -10,7 +11,7 @@ package enum LargeWork {
         return try await withTaskExecutorPreference(globalConcurrentExecutor) { try body() }
     }
 
-    /// Like `run`, for callers without a task. It does not wait for another thread.
+    /// Like `run`, but for callers without a task. Does not wait for `body` if it runs on another thread.
     @inline(__always)
     package static func start(bytes: Int, _ body: @escaping @Sendable () -> Void) {
         if bytes >= minimumBytes { Task.detached { body() } } else { body() }

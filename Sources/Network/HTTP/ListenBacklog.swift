@@ -30,8 +30,9 @@ enum ListenBacklog {
         }
     }
 
-    /// Closing a listener resets connections that their clients already consider established. A listener that is bound
-    /// to a nonexistent interface rejects new connections, but completes the pending ones. Requires Linux 5.7.
+    /// Makes the listener reject new connections but complete pending handshakes, by binding it to a nonexistent
+    /// interface. Closing it would reset connections that their clients already consider established. Requires Linux
+    /// 5.7.
     private static func rejectNewConnections(_ listener: CInt) -> Bool {
         var interface = CInt.max
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
@@ -67,7 +68,8 @@ enum ListenBacklog {
             && shutdown(client, CInt(SHUT_WR)) == 0
     }
 
-    /// Closing a socket with unread input resets the connection, which can discard the response.
+    /// Discards the client's input until end of file or the deadline. Closing a socket with unread input resets the
+    /// connection, which can discard the response.
     private static func drain(_ client: CInt, until deadline: NIODeadline) {
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         var input = pollfd(fd: client, events: Int16(POLLIN), revents: 0)

@@ -81,7 +81,8 @@ package struct Problem: Error, Sendable {
         json.endArray()
     }
 
-    /// At most about 2 KiB, because details quote the client's input. The end is kept, as it names the fix.
+    /// `detail` truncated to about 2 KiB, because it may quote the client's input. The end is kept, because it gives
+    /// the fix.
     private var shortenedDetail: String {
         guard detail.utf8.count > 2_048 else { return detail }
         return String(decoding: detail.utf8.prefix(1_536), as: UTF8.self) + "…"
@@ -141,7 +142,7 @@ extension Problem {
 
     static let shuttingDown = serviceUnavailable("not_ready", "the server is shutting down; use another server")
 
-    /// Shares its code with `bodyTooSlow`, which released clients already retry.
+    /// The response to an idle connection. It has the same code as `bodyTooSlow`, which released clients already retry.
     static let idleTimeout = Problem(
         .requestTimeout, "body_too_slow",
         "the connection timed out before a request arrived; retry on a new connection",
@@ -162,7 +163,8 @@ extension Problem {
 
 extension MemoryLease {
     /// Reserves at least this many bytes in total.
-    /// - Throws: 503 `not_applied` if the budget is exhausted, so it must not fail a write that has been submitted.
+    /// - Throws: 503 `not_applied` if the budget is exhausted. Do not let this error fail a write that has already been
+    ///   submitted.
     package func require(_ bytes: Int) throws(Problem) {
         guard reserve(bytes) else { throw .responsesFull }
     }

@@ -34,7 +34,7 @@ package struct RequestContext {
     /// When the certificate that authenticates the sender became valid, in seconds since 1970.
     package internal(set) var certificateStart: Int?
 
-    /// Set for an administrative or destructive request.
+    /// The audit state of an administrative or destructive request; `nil` for other requests.
     package internal(set) var audit: AuditedRequest?
 
     /// Whether the connection closes after the response.

@@ -3,9 +3,9 @@ internal import NIOCore
 
 /// Finds request heads in a connection's byte stream.
 ///
-/// To prevent request smuggling, it accepts only syntax that all parsers interpret alike, without the deviations that
-/// RFC 9112 lets a server tolerate. A client therefore cannot make this parser and the general parser see different
-/// requests in the same bytes.
+/// To prevent request smuggling, this parser accepts only syntax that all parsers interpret alike, without the
+/// deviations that RFC 9112 lets a server tolerate. A client therefore cannot make this parser and the general parser
+/// see different requests in the same bytes.
 extension RequestHead {
     /// A complete head.
     struct Found {
@@ -16,11 +16,12 @@ extension RequestHead {
         var isPlain: Bool
     }
 
-    /// The general parser must decide whether this is a request, and where it ends.
+    /// Thrown when the general parser must decide whether the bytes are a request, and where the request ends.
     struct Unclear: Error {}
 
-    /// The head at the beginning of `buffer`, or `nil` while it is incomplete. Costs one pass over the head.
-    /// - Throws: also if there are more than `maximumFields` fields, which the general parser then rejects.
+    /// Parses the head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
+    /// - Throws: `Unclear` for syntax that this parser does not accept, or for more than `maximumFields` fields, which
+    ///   the general parser then rejects.
     static func find(in buffer: ByteBuffer, maximumFields: Int) throws(Unclear) -> Found? {
         try buffer.withUnsafeReadableBytes { bytes throws(Unclear) in
             var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
@@ -48,7 +49,7 @@ private struct HeadReader {
             if line.isEmpty {
                 guard head.host != nil else { throw RequestHead.Unclear() }
                 if let id = head.requestID, !RequestIDs.isValid(id) { head.requestID = nil }
-                // The general path rejects forms.
+                // Leave possible HTML form posts to the general path, which rejects them.
                 if head.method == .post, head.contentType ?? "application/json" != "application/json" {
                     isPlain = false
                 }

@@ -21,7 +21,7 @@ package struct RequestHead: Sendable {
     var clusterID: UInt64?
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
-    /// The client wants the connection closed after the response. Set by `find` only.
+    /// Whether the client sent `Connection: close`. Set by `find` only.
     var ends = false
 
     package init(_ request: RequestContext) {

@@ -42,10 +42,10 @@ package struct Route: Sendable {
         }
     }
 
-    /// `nil` for a method that the route does not have.
+    /// The inputs that the route supports for `method`; `nil` if it does not support the method.
     func inputs(of method: HTTPRequest.Method) -> RouteInputs? { inputs[method == .head ? .get : method] }
 
-    /// Whether the route honours the conditions and the body of a request that could take the fast path.
+    /// Whether the route supports the conditional headers and the body of a request that could take the fast path.
     func honours(_ head: RequestHead) -> Bool {
         var sent: RouteInputs = head.contentLength > 0 ? .body : []
         if head.ifMatch != nil { sent.insert(.ifMatch) }

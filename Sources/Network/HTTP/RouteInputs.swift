@@ -1,10 +1,11 @@
 package import HTTPTypes
 internal import NIOCore
 
-/// The parts of a request that an endpoint honours. The server rejects any other part before the endpoint runs.
-/// `QueryParameters` and `JSONScanner` do the same for query parameters and JSON fields.
+/// The optional parts of a request that an endpoint supports. The server rejects a request with any other part before
+/// the endpoint runs. `QueryParameters` and `JSONScanner` do the same for query parameters and JSON fields.
 package struct RouteInputs: OptionSet, Sendable {
-    /// The inputs of each method of a route; `GET` also stands for `HEAD`. The endpoint rejects unlisted methods.
+    /// The inputs for each method of a route. The entry for `GET` also covers `HEAD`. The endpoint rejects unlisted
+    /// methods.
     package typealias Table = [HTTPRequest.Method: RouteInputs]
 
     package let rawValue: UInt8
@@ -41,14 +42,16 @@ package struct RouteInputs: OptionSet, Sendable {
             "unexpected_body", "this request does not take a body; pass options as query parameters or headers")
     }
 
-    /// `RequestHead.find` must keep requests with these headers off the fast path.
+    /// Rejects a header that the endpoint would ignore. `RequestHead.find` must keep requests with such headers off the
+    /// fast path.
     private func check(_ field: HTTPField, isRead: Bool) throws(Problem) {
         switch field.name.canonicalName {
         case "if-match" where contains(.ifMatch), "if-none-match" where contains(.ifNoneMatch): return
         case "last-event-id" where contains(.lastEventID): return
         // `ClusterGuard` checks this header on every route, on both the fast and the general path.
         case "kv-cluster-id": return
-        // Caches add these to reads, and the full response is a correct result for them (RFC 9110, 13.1 and 14.2).
+        // Caches add these headers to reads, and it is correct to ignore them and send the full response (RFC 9110,
+        // 13.1 and 14.2).
         case "if-none-match" where isRead && field.value != "*": return
         case "if-modified-since" where isRead, "if-range" where isRead, "range" where isRead: return
         case let name where name.hasPrefix("if-"):

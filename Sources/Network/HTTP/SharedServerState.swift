@@ -12,7 +12,8 @@ final class SharedServerState: Sendable {
     let security: ServerSecurity
     let responses: MemoryBudget
     let bodies: MemoryBudget
-    /// Separate from `bodies`, so that clients cannot keep heartbeats from arriving.
+    /// The budget for request bodies from the cluster's own processes. It is separate from `bodies`, so that clients
+    /// cannot block heartbeats.
     let processBodies = MemoryBudget(limit: 16 << 20)
     let readerConnections: ConnectionLimit
     let cluster: ClusterGuard

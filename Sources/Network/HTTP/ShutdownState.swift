@@ -16,8 +16,9 @@ final class ShutdownState: Sendable {
 
     func socketClosed() { sockets.subtract(1, ordering: .relaxed) }
 
-    /// Hummingbird does not wait for connections that arrived at the last moment, and exiting would reset them. Waits
-    /// for up to 5 s, even if the task is cancelled: a node that restarts within its process binds the same port next.
+    /// Waits up to 5 s for all sockets to close. Hummingbird does not wait for connections that arrived at the last
+    /// moment, and exiting would reset them. Ignores cancellation, because a node that restarts within its process
+    /// binds the same port next.
     func awaitSockets() async {
         await Task {
             let deadline = ContinuousClock.now + .seconds(5)

@@ -1,11 +1,11 @@
 package import NIOCore
 
-/// Writes to a connection's open event stream without involving its task, and bypasses the handlers that only forward a
-/// body.
+/// Writes to a connection's open event stream without involving the stream's task, and bypasses the handlers that only
+/// forward a body.
 package struct StreamOutlet: Sendable {
     private let connection: NIOLoopBound<ConnectionGuard>
 
-    /// `nil` if the connection has closed, or if this is not its event loop.
+    /// Returns `nil` if the connection has closed, or if the caller is not on the connection's event loop.
     init?(_ channel: any Channel) {
         guard channel.eventLoop.inEventLoop,
             let handler = try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self)
@@ -13,10 +13,11 @@ package struct StreamOutlet: Sendable {
         connection = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     }
 
-    /// The only thread on which it can be used.
+    /// The connection's event loop. Use the outlet only on this loop.
     package var loop: any EventLoop { connection.eventLoop }
 
-    /// Whether `write` may be called. It is `false` while the client lags, so that the stream's task waits for it.
+    /// Whether `write` may be called. It is `false` while the client lags, so that the stream's task waits for the
+    /// client.
     package var isReady: Bool { connection.value.takesChunks }
 
     /// - Parameter text: not empty, and at most `MemoryBudget.exemptBytes`.

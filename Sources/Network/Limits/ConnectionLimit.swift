@@ -7,7 +7,7 @@ package final class ConnectionLimit: Sendable {
 
     package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
 
-    /// Returns `nil` if the limit has been reached.
+    /// Admits one connection of the read-only token `reader`. Returns `nil` if the limit has been reached.
     package func takePlace(for reader: String) -> Place? {
         let isAdmitted = shares.locked { shares in
             guard shares.admits(reader) else { return false }
@@ -17,7 +17,7 @@ package final class ConnectionLimit: Sendable {
         return isAdmitted ? Place(self, reader) : nil
     }
 
-    /// One connection. It counts until the last reference is released.
+    /// One admitted connection. It counts against the limit until the last reference is released.
     package final class Place: Sendable {
         package let reader: String
         private let limit: ConnectionLimit

@@ -6,8 +6,8 @@ internal import Synchronization
 /// Reservations succeed until the limit is reached; see `Shares`.
 package final class MemoryBudget: Sendable {
     package static let defaultLimit = 256 << 20
-    /// This part of each lease is not counted, so small requests work while large ones are rejected. The connection
-    /// limit bounds its total.
+    /// The number of bytes of each lease that are not counted, so that small requests still work while large ones are
+    /// rejected. The connection limit bounds the total of these bytes.
     package static let exemptBytes = 64 << 10
     package static let exhaustedMessage = "the server has reached its memory limit for responses in flight; retry later"
 
@@ -63,7 +63,8 @@ public final class MemoryLease: Sendable {
     /// Like `reserve`, for a caller that waits after a failure instead of rejecting its request.
     package func reserveIfFree(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
 
-    /// Records the size of a response that can no longer be rejected.
+    /// Sets the reservation to `bytes`, even if that exceeds the budget. Use this for a response that can no longer be
+    /// rejected.
     package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
 
     private func resize(isForced: Bool, _ newSize: (Int) -> Int) -> Bool {

@@ -12,7 +12,8 @@ package struct Shares: Sendable {
 
     package init(limit: Int) { self.limit = limit }
 
-    /// Whether the client may take more. The last amount may exceed a share, so a request of any size fits.
+    /// Whether the client may use more of the pool. The last amount that is admitted may exceed the client's share, so
+    /// that a request of any size can succeed.
     /// - Parameter own: the amount that the same request already holds.
     package func admits(_ reader: String?, holding own: Int = 0) -> Bool {
         let readersLimit = limit - limit / 4
@@ -32,6 +33,7 @@ package struct Shares: Sendable {
 }
 
 extension Grant {
-    /// The name under which `Shares` counts this client.
+    /// The name under which `Shares` tracks this client: the token's name if the token is read-only, and otherwise
+    /// `nil`.
     package var reader: String? { rights == .read && !isProcess ? name : nil }
 }

@@ -4,8 +4,8 @@ internal import Synchronization
 
 /// Limits the number of streams that a server keeps open.
 ///
-/// One token gets at most half of them. An eighth is reserved for admins, who must be able to see the cluster when all
-/// other streams are taken.
+/// One token gets at most half of the limit. An eighth is reserved for admins, who must be able to see the cluster when
+/// all other streams are taken.
 package final class StreamLimit: Sendable {
     package struct Exceeded: Error, Sendable {
         package let message: String
@@ -41,7 +41,8 @@ package final class StreamLimit: Sendable {
         return Place(self, owner)
     }
 
-    /// One open stream. It counts until the last reference is released, even if the stream is never written.
+    /// One open stream. It counts against the limit until the last reference is released, even if the stream is never
+    /// written.
     package final class Place: Sendable {
         private let streams: StreamLimit
         private let owner: String?

@@ -13,8 +13,8 @@ public final class AccessControl: Sendable {
         case flood
     }
 
-    /// The number of invalid tokens per window after which further ones are rejected as `.flood`. Valid tokens always
-    /// pass.
+    /// The number of invalid tokens per window after which further invalid tokens are rejected as `.flood`. Valid
+    /// tokens are always accepted.
     static let attempts = 100
     static let window = Duration.seconds(10)
     private static let pause = Duration.seconds(1)
@@ -25,7 +25,7 @@ public final class AccessControl: Sendable {
     }
 
     private struct State {
-        /// Tokens that were created independently can share a name.
+        /// The tokens by name. Tokens that were created independently can share a name.
         var tokens: [String: [Known]]
         var replicaPath: String?
         var hasSaveFailed = false
@@ -41,7 +41,8 @@ public final class AccessControl: Sendable {
     /// The file's stamp when it was first read, because the file may change before `follow` begins.
     private let firstStamp: [Int64]
     private let state: Mutex<State>
-    /// Separate from `state`, so that requests do not wait for a merge. Acquired first.
+    /// The sources of the tokens. They have their own lock, so that requests do not wait for a merge. Acquire this lock
+    /// before that of `state`.
     private let sources: Mutex<TokenSources>
 
     /// Reads the file.
@@ -90,7 +91,8 @@ public final class AccessControl: Sendable {
         update { $0.revoke(ledger.revoked, isVerified: isVerified) }
     }
 
-    /// Call after `receive`, if the ledger came from a controller that has received its members' heartbeats.
+    /// Ends the temporary effect of unverified revocations. Call after `receive`, if the ledger came from a controller
+    /// that has received its members' heartbeats.
     package func endSuspensions() {
         if sources.locked({ $0.hasSuspensions }) { update { $0.endSuspensions() } }
     }
@@ -117,15 +119,16 @@ public final class AccessControl: Sendable {
         }
     }
 
-    /// The permissions of the sender of this `Authorization` field. Costs one lock and one hash, and takes the same
-    /// time regardless of where a token differs from the valid one.
+    /// Returns the permissions of the sender of this `Authorization` field. Costs one lock and one hash, and takes the
+    /// same time regardless of where a token differs from the valid token.
     public func grant(authorization field: String?) throws(Refusal) -> Grant {
         guard let token = field.flatMap({ AccessToken.presented($0) }), !token.isEmpty else { throw .missing }
         guard let grant = grant(of: token) else { throw countFailure() }
         return grant
     }
 
-    /// Whether the sender of this field still has its earlier grant. For long-lived streams.
+    /// Whether this `Authorization` field still yields the grant `earlier`. Long-lived streams use this to detect
+    /// revocation.
     public func isStillValid(authorization field: String, _ earlier: Grant) -> Bool {
         grantIfValid(authorization: field) == earlier
     }
@@ -180,8 +183,8 @@ public final class AccessControl: Sendable {
         logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
     }
 
-    /// Applies changes to the file within about a second, until cancelled. An unreadable file changes nothing, and is
-    /// logged once, reported by `reloadError` and retried every second.
+    /// Applies changes to the token file within about a second, until cancelled. If the file is unreadable, the tokens
+    /// stay unchanged, the error is logged once and reported by `reloadError`, and the read is retried every second.
     public func follow(logger: Logger) async {
         var lastLogged = ContinuousClock.now - AccessControl.window
         var seen = (stamp: firstStamp, signals: ReloadSignal.count)

@@ -5,14 +5,14 @@ internal import Synchronization
 
 /// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
 package final class AuditTrail: Sendable {
-    /// The queue's limit while no controller accepts the records. Older ones are dropped, routine ones first. Their log
-    /// lines remain.
+    /// The maximum number of queued records while no controller accepts them. Beyond it, the oldest routine record is
+    /// dropped, or else the oldest record. Its log line remains.
     static let capacity = 1_000
 
     /// The field that only the log lines of audit records have.
     package static let idField = "kv.audit"
 
-    /// The pause in milliseconds after which the next page of an action counts as a new action.
+    /// The gap in milliseconds after which the next request of a multi-request action is treated as a new action.
     private static let pagePause: UInt64 = 60_000
 
     private let queue = Mutex<[AuditRecord]>([])

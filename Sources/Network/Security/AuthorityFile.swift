@@ -28,12 +28,12 @@ package final class AuthorityFile: Sendable {
     package init(path: String) throws(SecurityError) {
         let stamp: [Int64] = SecretFile.stamp(path)
         first = try ClusterCertificates.client(authority: path)
-        // The program may change its working directory.
+        // Store an absolute path, because the application may change its working directory.
         self.path = path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
         state = Mutex(State(trust: Trust(configuration: first, generation: 0), stamp: stamp, checkedAt: .now))
     }
 
-    /// Checks the file at most once a second.
+    /// Returns the current TLS settings. Checks the file at most once a second.
     /// - Parameter isUrgent: whether to check now, because a handshake has failed.
     package func trust(isUrgent: Bool = false) -> Trust {
         state.locked { state in

@@ -11,7 +11,7 @@ struct CertificateFiles {
     let http: NIOSSLContext
     let peerServer: NIOSSLContext
     let peerClient: NIOSSLContext
-    /// A warning about the key's permissions.
+    /// A warning about the key file's permissions, if any.
     let remark: String?
     private let certificate: NIOSSLCertificate
 

@@ -13,7 +13,7 @@ struct CertifiedHosts {
         }
     }
 
-    /// A wildcard matches the first label of a name.
+    /// Whether the certificate is valid for `host`. A wildcard matches the first label of a name.
     func contains(_ host: String) -> Bool {
         for (family, length) in [(AF_INET, 4), (AF_INET6, 16)] {
             var address = [UInt8](repeating: 0, count: length)

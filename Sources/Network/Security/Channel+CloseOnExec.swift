@@ -12,7 +12,8 @@ extension Channel {
         }
     }
 
-    /// `closeOnExec` in the form of a bootstrap's initializer. May be called from any thread.
+    /// Calls `closeOnExec`, and returns a future as a bootstrap's channel initializer requires. May be called from any
+    /// thread.
     package func closingOnExec() -> EventLoopFuture<Void> {
         eventLoop.inEventLoop
             ? eventLoop.makeCompletedFuture { closeOnExec() } : eventLoop.submit { self.closeOnExec() }

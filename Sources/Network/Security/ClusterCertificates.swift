@@ -28,15 +28,15 @@ public final class ClusterCertificates: Sendable {
     /// The TLS configuration for clients of this cluster's HTTP servers. It presents this process's certificate, and
     /// requires the server's certificate to match the requested name or address.
     public var client: TLSConfiguration { content.locked { $0.client } }
-    /// `client` with the renewed files, or `nil` until they are renewed. HTTP clients that were created with `client`
-    /// must pass it with each request.
+    /// The same as `client` once renewed files have been loaded, and `nil` before that. An HTTP client that was created
+    /// with the original configuration must pass this one with each request.
     public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
     /// When this process's certificate expires.
     public var end: Date { content.locked { $0.end } }
     /// The earliest expiry of a CA in `ca.crt` or in the chain of this process's certificate.
     package var authorityEnd: Date { content.locked { $0.authorityEnd } }
 
-    /// Why the files are not loaded, or why peers reject the certificate in use. `follow` keeps it current.
+    /// Why new certificate files were not loaded, or why peers reject the certificate in use. `follow` updates this.
     package var problem: String? { lastProblem.locked { $0 } }
 
     /// The given host names and addresses for which the certificate in use is not valid.
@@ -48,7 +48,8 @@ public final class ClusterCertificates: Sendable {
     /// - Throws: `SecurityError`, also if other users can read the key.
     public init(directory: String, name: String) throws(SecurityError) {
         self.name = name
-        // The pods of a StatefulSet share their mount paths, so their files cannot be named after them.
+        // Fall back to `tls.crt`: the pods of a StatefulSet share their mount paths, so the files cannot be named after
+        // a pod.
         let isGeneric: Bool =
             SecretFile.stamp("\(directory)/\(name).crt").isEmpty && !SecretFile.stamp("\(directory)/tls.crt").isEmpty
         let stem: String = isGeneric ? "tls" : name
@@ -62,9 +63,11 @@ public final class ClusterCertificates: Sendable {
         Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }
 
-    /// Runs until cancelled. Applies renewed files to new connections within seconds, and warns daily if the
-    /// certificate expires soon or has expired. Files that peers would reject do not replace files that they accept.
-    /// Such files are logged once, and rechecked until they are valid.
+    /// Watches the certificate files until cancelled. Applies renewed files to new connections within seconds, and
+    /// warns daily if the certificate expires soon or has expired.
+    ///
+    /// New files that peers would reject never replace files that peers accept. Such files are logged once, and
+    /// rechecked until they are valid.
     public func follow(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var isPending = false
@@ -85,7 +88,7 @@ public final class ClusterCertificates: Sendable {
         }
     }
 
-    /// - Returns: whether the files are in use now.
+    /// - Returns: whether the files on disk are now in use.
     func reload(_ logger: Logger) -> Bool {
         let previous: CertificateFiles = content.locked { $0 }
         let renewed: CertificateFiles
@@ -173,13 +176,16 @@ public final class ClusterCertificates: Sendable {
         }
     }
 
-    /// The identity of a process in its certificate. Host names and addresses only specify where it can be reached.
+    /// The URI that identifies a process in its certificate. Host names and addresses only specify where the process
+    /// can be reached.
     public static func identity(_ name: String) -> String { "urn:kv:process:\(name)" }
 
-    /// Issuers that cannot write URIs, such as Helm, use a host name in a domain that never resolves.
+    /// The suffix of a host name that identifies a process, for issuers that cannot write URIs, such as Helm. The
+    /// domain never resolves.
     private static let identityDomain: String = ".process.kv.invalid"
 
-    /// The processes that a certificate identifies. Its host names are ignored if it has such a URI.
+    /// The names of the processes that a certificate identifies. Host names are ignored if the certificate has an
+    /// identity URI.
     static func processes(in certificate: NIOSSLCertificate) -> [String] {
         var (uris, hosts): ([String], [String]) = ([], [])
         for name in certificate._subjectAlternativeNames() {
@@ -195,7 +201,8 @@ public final class ClusterCertificates: Sendable {
 
     // MARK: Connections
 
-    /// Closes the connection when a CA is removed, if it relies on a certificate. Call it before creating the handler.
+    /// Registers a connection. If it relies on a certificate, it is closed when a CA is removed. Call this before
+    /// creating the TLS handler.
     package func track(_ channel: any Channel, isPeer: Bool) { connections.add(channel, isPeer: isPeer) }
 
     /// Whether no CA has been removed since the call to `track`.

@@ -20,13 +20,13 @@ struct OpenSSL {
 
     let directory: String
 
-    /// Writes `STEM.key` and `STEM.crt`. It overwrites them in place, so they keep their permissions.
-    /// - Parameter isSelfSigned: otherwise the first CA in `ca.crt` signs, with `ca.key`.
+    /// Writes `STEM.key` and `STEM.crt`. Existing files are overwritten in place, so they keep their permissions.
+    /// - Parameter isSelfSigned: if `false`, the first CA in `ca.crt` signs the certificate, with `ca.key`.
     func issue(_ order: Order, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
         let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
         let files = SecurityDirectory(path: "\(directory)/\(scratch)")
         try files.create()
-        // It holds nothing secret, so a failure to remove it is harmless.
+        // The scratch directory holds nothing secret, so a failure to remove it is harmless.
         defer { try? FileManager.default.removeItem(atPath: files.path) }
         try files.write("", to: "index")
         try files.write(Self.configuration(for: order, in: scratch), to: "config")
@@ -71,7 +71,7 @@ struct OpenSSL {
         """
     }
 
-    /// - Throws: unless the command succeeds.
+    /// Runs `openssl`, and throws if it fails.
     func require(_ arguments: [String]) throws(SecurityError) {
         let (status, output) = try run(arguments)
         switch status {

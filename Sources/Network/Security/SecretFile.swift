@@ -23,8 +23,8 @@ enum SecretFile {
         }
     }
 
-    /// Checks the permissions of a private key. They vary in containers: Compose keeps the owner and mode of the host's
-    /// file, and Kubernetes links to root-owned files that are group- or world-readable.
+    /// Checks the permissions of a private key. Containers need some leniency: Compose keeps the owner and mode of the
+    /// host's file, and Kubernetes links to root-owned files that are group- or world-readable.
     /// - Parameter user: the user that reads the file.
     /// - Returns: a warning for the operator, if any. The file is still used.
     /// - Throws: if this process cannot read the file, or if it belongs to this user and other users can read it.

@@ -66,12 +66,12 @@ public struct SecurityDirectory: Sendable {
         try makeAuthority(cluster: cluster, file: "ca")
     }
 
-    /// When the CA that signs new certificates expires. It is the first one in `ca.crt`.
+    /// When the CA that signs new certificates expires. That CA is the first in `ca.crt`.
     package func authorityEnd() throws(SecurityError) -> Date {
         ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
     }
 
-    /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. After an interruption, call it again.
+    /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. If the call is interrupted, repeat it.
     package func addAuthority(cluster: String) throws(SecurityError) {
         let old = try read("ca.crt")
         defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
@@ -93,7 +93,7 @@ public struct SecurityDirectory: Sendable {
         try write(read("ca.new.crt"), to: "ca.crt")
     }
 
-    /// The subject is unique, because TLS libraries look up the CAs of a bundle by subject.
+    /// Creates a CA with a unique subject, because TLS libraries look up the CAs of a bundle by subject.
     private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
         let order = OpenSSL.Order(
             subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
@@ -129,14 +129,15 @@ public struct SecurityDirectory: Sendable {
         return true
     }
 
-    /// Limits backdating when a certificate is replaced. A cluster rejects a certificate that starts before the one
-    /// with which its node joined, and that one might not have been backdated. See `Credential.standing`.
+    /// The validity period of a new certificate, in seconds since 1970. A replacement is backdated no further than the
+    /// start of the certificate in `file`. The reason is that a cluster rejects a certificate that starts before the
+    /// node's join certificate, which might not have been backdated. See `Credential.standing`.
     private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
         let now = Int(Date().timeIntervalSince1970)
         // If the file is missing or corrupt, there is no previous start date to respect.
         let previous: Int =
             file.flatMap { try? ClusterCertificates.certificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
-        // A start that is far in the future came from a wrong clock, and no process has loaded that certificate.
+        // A start date far in the future came from a wrong clock. No process has loaded that certificate, so ignore it.
         let earliest: Int = previous <= now + Self.backdatingSeconds ? min(previous + 1, now) : 0
         return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
     }
@@ -179,6 +180,6 @@ public struct SecurityDirectory: Sendable {
         host.contains(":") || host.allSatisfy { $0.isWholeNumber || $0 == "." }
     }
 
-    /// Files left by a failed attempt are overwritten by the next.
+    /// Removes a file, and ignores errors because the next attempt overwrites any leftover.
     private func remove(_ name: String) { unlink("\(path)/\(name)") }
 }

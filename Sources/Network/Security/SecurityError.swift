@@ -11,6 +11,7 @@ public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible 
         self.problem = problem
     }
 
-    /// Names the absolute path, because a wrong working directory is a common reason for a missing file.
+    /// The message. It shows the absolute path, because a wrong working directory is a common reason for a missing
+    /// file.
     public var description: String { "\(URL(fileURLWithPath: path).path): \(problem)" }
 }

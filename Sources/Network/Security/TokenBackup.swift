@@ -31,7 +31,7 @@ extension TokenFile {
 
     /// Adds a backup's tokens and revocations, and removes the entries that are revoked.
     /// - Parameter known: the tokens and revocations known to the file and to this machine's processes.
-    /// - Returns: the names of the valid tokens that were left out, because a file holds only one token per name.
+    /// - Returns: the names of the valid tokens that were skipped, because a file holds only one token per name.
     package mutating func restore(_ backup: TokenLedger, known: TokenLedger) -> [String] {
         let (merged, saved) = (known.merging(backup), Set(backup.tokens.map(\.sha256)))
         let gone = Set(merged.revoked)

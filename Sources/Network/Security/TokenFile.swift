@@ -65,7 +65,7 @@ public struct TokenFile: Sendable {
         }
     }
 
-    /// Adds an entry, or replaces the one with its name.
+    /// Adds an entry, or replaces the entry with the same name.
     public mutating func set(_ entry: Entry) {
         revoke(entries.filter { $0.name == entry.name && $0.sha256 != entry.sha256 }.map(\.token))
         entries.removeAll { $0.name == entry.name }
@@ -110,7 +110,7 @@ public struct TokenFile: Sendable {
 }
 
 extension TokenFile.Entry {
-    /// The hash as bytes; `nil` for an invalid text.
+    /// The hash as bytes; `nil` if `sha256` is not 64 hexadecimal digits.
     var digest: [UInt8]? {
         let digits = Array(sha256.utf8)
         guard digits.count == 2 * SHA256.byteCount else { return nil }

@@ -5,7 +5,8 @@ package import KVProtocols
 /// One process's replica of the cluster's tokens. It converts edits of the local token file into ledger changes.
 package struct TokenReplica: Hashable, Sendable, Codable {
     package private(set) var ledger = TokenLedger()
-    /// The entries of the token file as it was last imported, each with the lowest `changed` of a file that had it.
+    /// The entries of the token file at the last import. Each maps to the earliest `changed` time of a file that
+    /// contained it.
     private var imported: [TokenLedger.Token: UInt64] = [:]
 
     package static func path(inDataDirectory directory: String) -> String { "\(directory)/.kv/cluster-tokens.json" }
@@ -22,7 +23,7 @@ package struct TokenReplica: Hashable, Sendable, Codable {
         }
     }
 
-    /// Durable on return.
+    /// Writes the replica to a file, which is durable on return.
     package func write(to path: String) throws { try SecretFile.write(JSONEncoder().encode(self), to: path) }
 
     mutating func merge(_ other: TokenLedger) { ledger = ledger.merging(other) }

@@ -3,7 +3,8 @@ internal import KVProtocols
 /// Determines a process's valid tokens: those of its file until it receives the cluster's ledger, and from then on
 /// those of its replica.
 struct TokenSources {
-    /// A ledger can be large, so it must not delay an election or accompany every retry.
+    /// While reports fail, only one in this many includes the ledger. A ledger can be large, so it must not delay an
+    /// election or accompany every retry.
     private static let failuresPerLedger = 8
 
     private(set) var file: TokenFile
@@ -58,7 +59,8 @@ struct TokenSources {
 
     mutating func noteFailedReport() { failedReports += 1 }
 
-    /// Ignores unknown fingerprints, so that a sender cannot fill the ledger.
+    /// Revokes the tokens, or only suspends them if the sender is not verified. Ignores unknown fingerprints, so that a
+    /// sender cannot fill the ledger.
     mutating func revoke(_ fingerprints: [String], isVerified: Bool) {
         let valid = Set(unrevoked.map(\.token.fingerprint)).intersection(fingerprints)
         guard isVerified else { return suspended.formUnion(valid) }

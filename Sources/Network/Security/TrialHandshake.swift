@@ -4,7 +4,7 @@ import NIOSSL
 
 /// An in-memory TLS handshake. It applies the same checks as real connections, so none of them has to be reimplemented.
 enum TrialHandshake {
-    /// Enough for every flight of TLS 1.3, with a retry.
+    /// The number of round trips, which is enough for a TLS 1.3 handshake with a retry.
     private static let rounds = 4
 
     /// - Throws: the error with which either side rejects the other.
@@ -22,7 +22,8 @@ enum TrialHandshake {
         }
     }
 
-    /// An orderly close would wait for the other side. This abrupt one ends with an error, which is expected.
+    /// Closes the channel abruptly, because an orderly close would wait for the other side. The resulting error is
+    /// expected.
     private static func discard(_ channel: EmbeddedChannel) {
         channel.pipeline.fireChannelInactive()
         _ = try? channel.finish(acceptAlreadyClosed: true)

@@ -19,8 +19,9 @@ final class TrustedConnections: Sendable {
 
     func contains(_ channel: any Channel) -> Bool { entries.locked { $0[ObjectIdentifier(channel)] != nil } }
 
-    /// The TLS library does not report which CA verified a connection, so this closes all that have a certificate.
-    /// A handshake that is still in progress has none yet, which is why its requests must check `contains`.
+    /// Closes every connection that was authenticated by a certificate, because the TLS library does not report which
+    /// CA verified a connection. A connection whose handshake is in progress has no certificate yet and stays open, so
+    /// its requests must check `contains`.
     func distrustAll() {
         for entry in entries.locked({ exchange(&$0, with: [:]) }).values {
             entry.channel.eventLoop.execute {

@@ -18,7 +18,8 @@ public final class HeldLock: Sendable {
         var lastFailure: StoreError?
     }
 
-    /// Fractions of the TTL, from the time when the last successful renewal was sent.
+    /// When the lock is renewed, and when it is considered lost. Both are fractions of the TTL, measured from when the
+    /// last successful renewal was sent.
     private static let renewAfter = 0.2
     private static let lostAfter = 0.75
 
@@ -95,7 +96,7 @@ public final class HeldLock: Sendable {
         }
     }
 
-    /// Must run in a task that is not cancelled.
+    /// Releases the lock. Must run in a task that is not cancelled.
     package func release() async -> Release {
         let limit = isHeld ? min(claim.ttl, timeout) : .zero
         state.locked { $0.isEnded = true }

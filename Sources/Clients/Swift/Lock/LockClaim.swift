@@ -14,7 +14,8 @@ struct LockClaim: Sendable {
 
     enum Attempt {
         case acquired(Lease)
-        /// `queue` is the tail of the queue or, after joining, the preceding place.
+        /// The lock was not acquired. `queue` is the queue's tail key or, after joining the queue, the preceding
+        /// waiter's entry.
         case busy(holder: Entry?, queue: Entry?)
     }
 
@@ -24,13 +25,13 @@ struct LockClaim: Sendable {
     let name: String
     let ttl: Duration
     let owner: [UInt8]
-    /// The key of the preceding place.
+    /// The key of the preceding waiter's queue entry.
     var ahead: String?
     private(set) var isQueued = false
     private let tail: String
     private var ticket: [UInt8]?
 
-    /// Limits how long a crashed waiter delays the queue.
+    /// The TTL of this waiter's queue entry. It limits how long a crashed waiter delays the queue.
     var placeTTL: Duration { min(ttl, .seconds(6)) }
 
     init(_ store: StoreClient, name: String, ttl: Duration, label: String?) throws(StoreError) {
@@ -55,13 +56,14 @@ struct LockClaim: Sendable {
             guard let holder = results[0].entry, holder.value == owner else {
                 return .busy(holder: results[0].entry, queue: results.dropFirst().first?.entry)
             }
-            // An earlier attempt took effect, but it is not known when.
+            // An earlier attempt acquired the lock at an unknown time, so renew it to get a known expiry.
             if let lease = try await renew(holder.version) { return .acquired(lease) }
         }
     }
 
-    /// The value decides ownership, because a failover can change the version. The write still requires the latest
-    /// version, so that a delayed renewal cannot replace a newer expiry time with its older one.
+    /// Renews the lock. The key's value determines ownership, because a failover can change the version. The write
+    /// still requires the latest version, so that a delayed renewal cannot replace a newer expiry time with an older
+    /// one.
     /// - Returns: `nil` if the key no longer has the owner's value.
     func renew(_ version: Version) async throws(StoreError) -> Lease? {
         var version = version
@@ -77,7 +79,8 @@ struct LockClaim: Sendable {
     }
 
     mutating func join() async throws(StoreError) {
-        // After an unknown outcome, other waiters may be queued behind the old place. Reusing it could form a cycle.
+        // After an unknown outcome, other waiters may be queued behind the old entry. Reusing that entry could form a
+        // cycle.
         let stale = leaving
         let ticket = Self.randomID()
         self.ticket = ticket
@@ -94,7 +97,7 @@ struct LockClaim: Sendable {
         try await store.transaction(if: [.value(tail, ticket)], then: entries, else: [entries[0]])
     }
 
-    /// Releases the lock and the place in the queue. Cancellation aborts it, so a cancellable caller must use a
+    /// Releases the lock and removes the queue entry. Cancellation aborts this, so a cancellable caller must use a
     /// separate task.
     func release(retryingFor limit: Duration) async -> HeldLock.Release {
         let deadline = ContinuousClock.now + limit
@@ -149,7 +152,7 @@ struct LockClaim: Sendable {
         return id
     }
 
-    /// Avoids `ProcessInfo.hostName`, which can block on DNS.
+    /// The default label, `host:pid`. Avoids `ProcessInfo.hostName`, which can block on DNS.
     private static var processLabel: String {
         var host = [CChar](repeating: 0, count: 256)
         _ = gethostname(&host, 255)

@@ -1,6 +1,6 @@
 internal import FoundationEssentials
 
-/// Queues for a lock. It watches only its predecessor, so a release wakes a single waiter.
+/// Waits in a lock's queue. A waiter watches only its predecessor, so a release wakes a single waiter.
 struct LockWaiter {
     private static let pollInterval = Duration.milliseconds(250)
 
@@ -11,7 +11,8 @@ struct LockWaiter {
     private var refreshAt = ContinuousClock.now
     private var mayHaveWritten = false
 
-    /// - Parameter timeout: how long failures are retried before joining the queue, and after `wait`.
+    /// - Parameter timeout: how long failures are retried before the waiter has joined the queue, and after `wait` has
+    ///   elapsed.
     init(_ claim: LockClaim, wait: Duration?, timeout: Duration, onQueued: @escaping @Sendable () -> Void) {
         self.claim = claim
         self.timeout = timeout
@@ -59,7 +60,8 @@ struct LockWaiter {
             try await stayQueued(behind: queue)
             var end = min(refreshAt, deadline ?? refreshAt)
             if let expiresAt = (queue ?? holder)?.expiresAt {
-                // Expiry events can be late after a failover. The minimum limits polling if the local clock is ahead.
+                // Wake up at the expiry time, because expiry events can be late after a failover. The minimum delay
+                // limits polling if the local clock is ahead.
                 let remaining = Duration.seconds(Double(expiresAt) / 1_000 - Date().timeIntervalSince1970)
                 end = min(end, .now + max(Self.pollInterval, remaining))
             }

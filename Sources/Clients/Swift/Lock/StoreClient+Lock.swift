@@ -51,7 +51,7 @@ extension StoreClient {
         self.init(other.connection.with(timeout: min(other.timeout, maximumTimeout)))
     }
 
-    /// The caller must `keep` and `release` the lock.
+    /// Acquires a lock. The caller must then call `keep` and `release` on it.
     package func acquireLock(
         _ name: String, ttl: Duration, wait: Duration?, label: String?, onQueued: @escaping @Sendable () -> Void = {}
     ) async throws(StoreError) -> HeldLock {

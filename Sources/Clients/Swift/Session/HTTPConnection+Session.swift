@@ -12,7 +12,7 @@ extension HTTPConnection {
         var attempts = Attempts(within: limit)
         return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
             var server = try await select(nil, isCautious: true, attempts)
-            // The session has already left time for another server.
+            // The session's `limit` already leaves time for another server.
             server.leavesTime = false
             do throws(StoreError) {
                 return try await exchange(request, server, attempts) { reply throws(StoreError) in

@@ -12,10 +12,12 @@ struct SessionKeeper: Sendable {
         ledger = Monitor(SessionLedger(ttl: ttl))
     }
 
-    /// The timeout of a renewal or delete. If a node hangs, it leaves time for a whole request to another node.
+    /// The timeout of a renewal or delete. It is short enough that, if a node hangs, there is time for a full request
+    /// to another node.
     private var requestLimit: Duration { min(ttl / 4, connection.timeout / 2) }
 
-    /// Reads the ledger with overdue keys marked as lost, so that a loss never depends on a timer or a response.
+    /// Marks overdue keys as lost and then reads the ledger, so that detecting a loss never depends on a timer or a
+    /// response.
     func current<Value: Sendable>(_ read: (SessionLedger) -> Value) -> Value {
         ledger.update { ledger in
             ledger.expire(.now)
@@ -41,7 +43,7 @@ struct SessionKeeper: Sendable {
             await waitForIdle(Set(rest.keys), until: attempts.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
             let steps = try ledger.update { $0.beginPuts(rest, .now) }.get()
-            // A slow partition holds back the receipts of all keys, which must arrive in time for a renewal.
+            // A slow partition delays the receipts of all keys, which must arrive in time for a renewal.
             let limit = min(ttl / 2, attempts.share(isWrite: true, leavesTime: true))
             // Cancelling the request would lose the receipts that are needed to delete the keys.
             let results = await Task { await send(steps, within: limit) }.value
@@ -60,8 +62,8 @@ struct SessionKeeper: Sendable {
         }
     }
 
-    /// Unknown outcomes are retried too, because a delete is conditional on its receipt.
-    /// - Returns: the error if some keys are left to expire.
+    /// Deletes the keys. Unknown outcomes are retried too, because a delete is conditional on its receipt.
+    /// - Returns: the error, if some keys could not be deleted and are left to expire.
     func delete(_ keys: Set<Key>) async -> StoreError? {
         var rest = keys
         var attempts = Attempts(within: min(ttl, connection.timeout))

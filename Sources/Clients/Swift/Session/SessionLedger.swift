@@ -1,25 +1,26 @@
 internal import KVProtocols
 
-/// The rules of a session, without I/O or a clock: which requests to send, and which keys are lost.
+/// A session's state machine, without I/O or a clock. It decides which requests to send, and which keys are lost.
 ///
-/// Every step that a `begin` method returns must be passed to `finish`. Until then its key gets no other step.
+/// Every step that a `begin` method returns must be passed to `finish`. Until then, no other step begins for that key.
 struct SessionLedger: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     static let maximumKeys = 1_000
     static let maximumValueBytes = 64 << 10
-    /// As base64, this fits the smallest body limit that a cluster can have.
+    /// The maximum bytes of keys and values in one request. As base64, this fits the smallest body limit that a cluster
+    /// can have.
     private static let requestBytes = 512 << 10
 
     private struct Holding {
         var receipt: String
-        /// One TTL after the last confirmed write was sent.
+        /// When the key is considered lost: one TTL after the last confirmed write was sent.
         var deadline: Instant
         var renewAt: Instant
         var isRetry = false
         /// Whether a renewal with this receipt has an unknown outcome.
         var isInDoubt = false
-        /// The application has deleted the key, so it is neither renewed nor reported.
+        /// Whether the application has deleted the key, which is then neither renewed nor reported as lost.
         var isAbandoned = false
         var failure: StoreError?
     }
@@ -27,13 +28,13 @@ struct SessionLedger: Sendable {
     let ttl: Duration
     private var holdings: [Key: Holding] = [:]
     private(set) var busy: Set<Key> = []
-    /// Oldest first, and at most `maximumKeys`.
+    /// The lost keys, oldest first, and at most `maximumKeys`.
     private(set) var lost: [LostKey] = []
     private(set) var isClosed = false
 
     init(ttl: Duration) { self.ttl = ttl }
 
-    /// When the first key is lost, unless it is renewed.
+    /// The earliest time at which a key is lost unless it is renewed.
     var deadline: Instant? { holdings.values.lazy.filter { !$0.isAbandoned }.map(\.deadline).min() }
     var nextRenewal: Instant? { renewable.lazy.map(\.value.renewAt).min() }
 
@@ -65,7 +66,8 @@ struct SessionLedger: Sendable {
         return .success(begin(steps))
     }
 
-    /// A regular renewal includes all idle keys, so that they share one request from then on.
+    /// Returns the renewals to send now. A regular renewal includes all idle keys, so that they share one request from
+    /// then on.
     mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
         expire(now)
         let idle = renewable
@@ -75,7 +77,7 @@ struct SessionLedger: Sendable {
         return begin(chosen.map { SessionStep(key: $0.key, action: .renew(receipt: $0.value.receipt)) })
     }
 
-    /// Stops renewing the keys, and returns the deletes of those that are idle.
+    /// Stops renewing the keys, and returns the deletes for the keys that have no request in flight.
     mutating func beginDeletes(_ keys: Set<Key>) -> [SessionStep] {
         for key in keys {
             holdings[key]?.isAbandoned = true
@@ -95,7 +97,7 @@ struct SessionLedger: Sendable {
     }
 
     mutating func finish(_ steps: [SessionStep], _ results: [SessionStep.Result], sentAt: Instant, _ now: Instant) {
-        // A late response must not hide that the key may have been absent.
+        // Expire keys first, so that a late response cannot hide that a key may have been absent.
         expire(now)
         for (step, result) in zip(steps, results) {
             busy.remove(step.key)

@@ -25,10 +25,11 @@ extension StoreClient {
     }
 }
 
-/// Up to 1,000 keys that exist while `StoreClient.withSession` runs. Any task may use it.
+/// A set of up to 1,000 keys that exist while `StoreClient.withSession` runs. Any task may use the session.
 public final class StoreSession: Sendable {
     private let keeper: SessionKeeper
-    /// Not a child task, because renewals must continue while a cancelled body cleans up.
+    /// The task that renews the keys. It is not a child task, because renewals must continue while a cancelled body
+    /// cleans up.
     private let renewals: Task<Void, Never>
 
     /// The caller must `close` the session.
@@ -102,7 +103,7 @@ public final class StoreSession: Sendable {
 
     package func put(pairs: [(String, [UInt8])]) async throws(StoreError) { try await keeper.put(Self.values(pairs)) }
 
-    /// Deletes the keys, even if the task is cancelled. Returns the error if some are left to expire.
+    /// Deletes the keys, even if the task is cancelled. Returns the error if some keys are left to expire.
     package func close() async -> StoreError? {
         let keys = keeper.ledger.update { $0.close(.now) }
         let failure = await Task { [keeper] in await keeper.delete(keys) }.value

@@ -33,27 +33,28 @@ extension StoreClient {
 
 /// An in-memory copy of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
 ///
-/// It lags behind the cluster, so reads are not linearizable. Between resets of its watch, no key goes back to an older
-/// version. During an outage it keeps its last state.
+/// The view lags behind the cluster, so reads are not linearizable. Between resets of its watch, no key reverts to an
+/// older version. During an outage, the view keeps its last state.
 ///
 /// Iterating yields the current snapshot, and another whenever the keys or `isCurrent` have changed. A slow reader
-/// skips to the latest. The iteration ends with the view or on cancellation, and throws if an error ended the view.
+/// skips to the latest snapshot. The iteration ends with the view or on cancellation, and throws if an error ended the
+/// view.
 public struct LiveView: AsyncSequence, Sendable {
     public typealias Element = ViewSnapshot
     public typealias Failure = StoreError
 
     let state: Monitor<ViewState>
 
-    /// The entry of a whole key, including the prefix. Use `snapshot` to read several keys consistently.
+    /// The entry for a full key, including the prefix. Use `snapshot` to read several keys consistently.
     public subscript(key: String) -> Entry? { state.read { $0.snapshot[key] } }
 
     /// All keys. Cost: O(1), but the next change copies the map if the snapshot is still in use.
     public var snapshot: ViewSnapshot { state.read(\.snapshot) }
 
-    /// Whether the view is connected, and following all partitions. A silent server is noticed after 10 s.
+    /// Whether the view is connected, and following all partitions. An unresponsive server is detected after 10 s.
     public var isCurrent: Bool { state.read(\.isCurrent) }
 
-    /// The error that ended the view, or else the last one since it was current.
+    /// The error that ended the view, or else the latest error since the view was last current.
     public var error: StoreError? { state.read(\.error) }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(state: state) }

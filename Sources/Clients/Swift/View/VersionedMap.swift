@@ -7,7 +7,7 @@ struct VersionedMap: Sendable {
 
     private(set) var entries: [[UInt8]: Entry] = [:]
     private(set) var bytes = 0
-    /// Deletions that an older put may still follow, with the stream that delivered them last.
+    /// The deletions after which an older put may still arrive, each with the stream that last delivered it.
     private var tombstones: [[UInt8]: (version: Version, stream: Int)] = [:]
 
     var tombstoneCount: Int { tombstones.count }
@@ -38,6 +38,7 @@ struct VersionedMap: Sendable {
         return true
     }
 
-    /// A stream's position is past its own deletions, but not necessarily past those of the stream before it.
+    /// Removes the tombstones that `stream` delivered. A stream's position is past its own deletions, but not
+    /// necessarily past those of an earlier stream.
     mutating func forgetDeletions(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
 }

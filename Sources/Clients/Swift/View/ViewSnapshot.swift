@@ -12,6 +12,6 @@ public struct ViewSnapshot: Sendable {
     /// Sorted by key, in byte order. Cost: O(n log n).
     public var entries: [Entry] { byKey.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value) }
 
-    /// The entry of a whole key, including the prefix. Cost: O(1).
+    /// The entry for a full key, including the prefix. Cost: O(1).
     public subscript(key: String) -> Entry? { byKey[Array(key.utf8)] }
 }

@@ -1,9 +1,9 @@
-/// The rules of a live view, without I/O or a clock.
+/// A live view's state machine, without I/O or a clock.
 ///
 /// A listing is not a snapshot: it can contain half of a transaction, and be ahead of the stream. After a reset, the
 /// listing and the events are therefore merged without being published. The result is published when a stream that was
-/// opened after the listing has caught up. The earlier stream cannot prove that, because its heartbeats may predate the
-/// listing.
+/// opened after the listing has caught up. The earlier stream cannot prove that it has caught up, because its
+/// heartbeats may predate the listing.
 struct ViewState: Sendable {
     enum Phase: Sendable {
         case awaitingReset, listing
@@ -21,7 +21,7 @@ struct ViewState: Sendable {
     private let maximumBytes: Int
     private let maximumTombstones: Int
     private var map = VersionedMap()
-    /// The published entries, unless the phase is `following`.
+    /// The entries that readers see while the phase is not `following`.
     private var previous: [[UInt8]: Entry] = [:]
     private var transaction: [Change] = []
     private var transactionBytes = 0
@@ -35,7 +35,7 @@ struct ViewState: Sendable {
     private(set) var position: String?
     private(set) var needsNewStream = false
     private(set) var isEnded = false
-    /// The error that ended the view, or else the last one since it was current.
+    /// The error that ended the view, or else the latest error since the view was last current.
     private(set) var error: StoreError?
 
     init(maximumBytes: Int, maximumTombstones: Int = 100_000) {
@@ -60,7 +60,8 @@ struct ViewState: Sendable {
         return position
     }
 
-    /// The next stream repeats an incomplete transaction from its start.
+    /// Call when the stream has ended. Discards an incomplete transaction, which the next stream repeats from its
+    /// start.
     mutating func endStream() {
         isCaughtUp = false
         dropTransaction()
@@ -82,7 +83,7 @@ struct ViewState: Sendable {
             transactionBytes += VersionedMap.size(key: change.key, value: change.value)
             if change.isLast { commit() }
         case .heartbeat(let id, let isBehind):
-            // Older servers do not mark the end of a transaction, but no position falls inside one.
+            // Older servers do not mark the end of a transaction, but a position never falls inside a transaction.
             if id != nil { commit() }
             position = id ?? position
             isCaughtUp = !isBehind
@@ -142,7 +143,7 @@ struct ViewState: Sendable {
         }
     }
 
-    /// A stream without a position begins with a reset.
+    /// Reloads the view by discarding the position, because a stream without a position begins with a reset.
     private mutating func restart() {
         unpublish(.awaitingReset)
         position = nil

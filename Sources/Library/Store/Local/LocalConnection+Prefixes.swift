@@ -7,7 +7,7 @@ import KVService
 
 /// Calls for all keys with a prefix.
 extension LocalConnection {
-    /// The cursor is the key after which the page starts.
+    /// Fetches one page of a listing. The cursor is the key after which the page starts.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
         let after: Key? = cursor.isEmpty ? nil : try Arguments.key(cursor)
         return try await retrying(isWrite: false) { attempt throws(StoreError) in

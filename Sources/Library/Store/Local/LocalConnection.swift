@@ -25,7 +25,8 @@ struct LocalConnection: StoreConnection {
         func receive(_ executed: OperationResult, lease: MemoryLease?) { completion(.success(executed.outcome)) }
     }
 
-    /// Grants admin permission, because the host application can read the node's files and keys anyway.
+    /// The grant for in-process calls. It has admin permission, because the host application can read the node's files
+    /// and keys anyway.
     static let grant = Grant(name: "host", rights: .admin)
 
     let frontEnd: LocalFrontEnd
@@ -95,7 +96,8 @@ struct LocalConnection: StoreConnection {
         return try required(result.version)
     }
 
-    /// Unlike `Operation.keptExpiry`, this works at every cluster level, as it does over HTTP.
+    /// Runs a put that keeps the key's expiry. Unlike `Operation.keptExpiry`, this works at every cluster level, as the
+    /// HTTP API does.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
             let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {

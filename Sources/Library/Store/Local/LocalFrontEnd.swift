@@ -7,14 +7,16 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// The host application's interface to its node. It outlives the node's restarts, each of which has its own listener.
+/// The host application's interface to its node. It outlives the node's restarts, and each run of the node has its own
+/// listener.
 final class LocalFrontEnd: NodeHost {
     private struct State {
         var listener: LocalListener?
         var delay: NodeCondition?
     }
 
-    /// An application developer does not run a controller, so the node's own reason does not show them what to check.
+    /// A hint that is appended to the node's `no_map` reason. That reason alone does not help an application developer,
+    /// who does not run a controller.
     private static let foundingHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 
@@ -47,7 +49,7 @@ final class LocalFrontEnd: NodeHost {
         isStopping.store(false, ordering: .relaxed)
     }
 
-    /// Takes the instance out of service. Calls still work.
+    /// Makes the readiness check for rollouts fail, which takes the instance out of service. Calls still work.
     func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
     /// - Throws: a retryable error, unless the node is serving.
@@ -67,7 +69,7 @@ final class LocalFrontEnd: NodeHost {
         }
         let status: NodeStatus
         do {
-            // In its own task, because a cancelled caller must not look like a blocked node.
+            // Use a separate task, so that the caller's cancellation is not mistaken for a blocked node.
             status = try await Task {
                 try await listener.perform(isWrite: false, within: .milliseconds(1_800)) { await $0.status() }
             }.value

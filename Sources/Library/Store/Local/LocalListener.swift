@@ -5,10 +5,12 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// Admits the host application's calls to one run of a node, as a socket would for a remote client. It times a call out
-/// at its deadline even if the node is blocked, and keeps the node from stopping while calls are in progress.
+/// Admits the host application's calls to one run of a node, as a socket would for a remote client. The listener
+/// enforces each call's deadline even if the node is blocked, and keeps the node from stopping while calls are in
+/// progress.
 final class LocalListener: Service {
-    /// One timer for all calls is cheaper than one for each. A call can overrun its deadline by this much.
+    /// How often deadlines are checked, and so how far a call can overrun its deadline. One timer for all calls is
+    /// cheaper than a timer per call.
     private static let sweepInterval = Duration.milliseconds(100)
 
     private struct Work {
@@ -43,7 +45,8 @@ final class LocalListener: Service {
         }
         publish(nil)
         state.locked { $0.isOpen = false }
-        // Not cancellable: the node's event loops must outlive the work, and a stopped core ends all of it.
+        // This wait must not be cancelled, because the node's event loops must outlive the work. Stopping the core ends
+        // all of the work.
         await Task {
             while state.locked({ !$0.work.isEmpty }) {
                 interrupt { $0.map { $0 <= .now } ?? true }
@@ -56,7 +59,7 @@ final class LocalListener: Service {
         for work in state.locked({ $0.work.values.filter { isDue($0.deadline) } }) { work.interrupt() }
     }
 
-    /// Registers work, for which `end` must be called.
+    /// Registers work, and returns the ID that the caller must pass to `end`.
     /// - Parameter interrupt: may be called repeatedly.
     func begin(
         isWrite: Bool, deadline: ContinuousClock.Instant?, interrupt: @escaping @Sendable () -> Void
@@ -73,7 +76,7 @@ final class LocalListener: Service {
 
     func end(_ id: UInt64) { state.locked { $0.work[id] = nil } }
 
-    /// Waits for the result of `start`, the end of `limit`, or the task's cancellation, whichever comes first.
+    /// Waits until `start` delivers a result, `limit` elapses or the task is cancelled, whichever comes first.
     /// - Parameter start: unless it throws, it calls its completion once, on any thread.
     func call<Value: Sendable>(
         isWrite: Bool, within limit: Duration,

@@ -16,7 +16,7 @@ extension StoreError {
             isWrite: isWrite, version: version)
     }
 
-    /// The service has applied nothing when it throws.
+    /// Converts an error that the service threw, which always means that nothing was applied.
     init(rejection: ServiceError, isWrite: Bool) {
         var problem = Problem(rejection)
         problem.outcome = .notApplied

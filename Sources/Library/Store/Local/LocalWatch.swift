@@ -28,8 +28,8 @@ extension LocalConnection {
     }
 }
 
-/// Buffers the items between a watch's node and its reader. It is small, because the node also queues items for a
-/// paused reader.
+/// Buffers a watch's items between the node and the reader. The buffer is small, because the node also queues items for
+/// a paused reader.
 private final class WatchQueue: Sendable {
     typealias Report = (items: [WatchItem], bytes: Int)
 
