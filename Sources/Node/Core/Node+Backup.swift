@@ -5,10 +5,11 @@ import KVPeers
 
 extension Node: BackupSource {
     private static let backupPageBytes = 3 << 20
-    /// Well below the time after which the controller retries a read on another node.
+    /// The time limit for collecting one page. It is well below the time after which the controller retries a read on
+    /// another node.
     private static let backupPageMilliseconds: UInt64 = 100
-    /// A step's records may take a long time on a slow link, and a retry would queue them again. If the leader fails,
-    /// its closed link ends the wait sooner.
+    /// The timeout of a step. Its records may take a long time on a slow link, and a retry would queue them again. If
+    /// the leader fails, its closed link ends the wait sooner.
     private static let backupStepMilliseconds: UInt64 = 30_000
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
@@ -40,7 +41,7 @@ extension Node: BackupSource {
             guard page.state != .scanned, bytes < Self.backupPageBytes, Clocks.monotonicMilliseconds() < limit else {
                 return page
             }
-            // The pause leaves most of the leader's time to clients.
+            // Sleeping leaves most of the leader's time to clients.
             do { try await Task.sleep(for: .milliseconds(step.next == nil ? 20 : 1)) } catch { return page }
         }
     }

@@ -6,7 +6,7 @@ import Logging
 extension Node {
     /// The result of one heartbeat.
     enum HeartbeatResult {
-        /// The controller responded, and wants the next heartbeat after this many milliseconds, or at the usual
+        /// The controller responded, and requested the next heartbeat after this many milliseconds, or at the usual
         /// interval if `nil`.
         case responded(next: Int?)
         /// The node adopted a new identity, which takes effect only once the node has sent a heartbeat with it.
@@ -15,8 +15,8 @@ extension Node {
         case stopped
     }
 
-    /// For this many milliseconds, an unreachable controller is treated as an ordinary election: heartbeats are retried
-    /// early, and nothing is logged.
+    /// How long an unreachable controller is assumed to be in an ordinary election. During this time heartbeats are
+    /// retried early, and nothing is logged.
     private var electionMilliseconds: UInt64 { settings.controlAddress == nil ? 0 : 3_000 }
 
     /// Sends heartbeats to the controller until cancelled. The node keeps serving while the controller is unreachable.
@@ -44,8 +44,8 @@ extension Node {
     }
 
     /// Reports this boot to the controller before any peer sees it, because a node whose data directory was rolled back
-    /// must not vote. If the controller is unreachable, the node continues with its stored state, and its peers check
-    /// its boot counter.
+    /// must not vote. If the controller is unreachable, the node continues with its stored state, and the peers check
+    /// the node's boot counter.
     func reportBoot() async {
         for _ in 0..<3 {
             guard case .again = await beat(isFirstFailure: electionMilliseconds == 0) else { return }
@@ -81,7 +81,7 @@ extension Node {
         }
     }
 
-    /// Discards the reply, because only the core could act on it.
+    /// Sends a heartbeat while the core is blocked. The reply is discarded, because only the core could act on it.
     private func reportBlockage(_ report: CoreReport) async {
         do {
             _ = try await controller.heartbeat(heartbeat(from: report))

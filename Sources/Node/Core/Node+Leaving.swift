@@ -8,22 +8,22 @@ extension Node {
     private static let notifyMilliseconds = 1_000
     private static let drainMilliseconds: UInt64 = 500
 
-    /// Call at the start of a shutdown, while the node still serves clients. Transfers its leaderships to other
-    /// replicas, and ensures that the controller stops directing clients here. Usually returns within a fraction of a
-    /// second, and within a few seconds at the latest. Returns immediately if there are no other replicas.
+    /// Transfers the node's leaderships to other replicas, and ensures that the controller stops directing clients
+    /// here. Call it at the start of a shutdown, while the node still serves clients. Usually returns within a fraction
+    /// of a second, and within a few seconds at the latest. Returns immediately if there are no other replicas.
     public func leave() async {
         rest.hurry()
         await core.leave()
         await stopNotice.isNotified(within: .milliseconds(Node.notifyMilliseconds))
     }
 
-    /// Ends the peers' operations and ensures that no message is in flight in either direction, because a write whose
-    /// reply is lost with its link has an unknown outcome.
+    /// Finishes the peers' operations and ensures that no message is in flight in either direction, because a write
+    /// whose reply is lost with its link has an unknown outcome.
     func drainPeers() async {
         await core.finish()
         // Links keep messages in order. The replies to the first request follow everything that the peers sent before
-        // they learned that this node accepts no more operations. The replies to the second show that they have
-        // received its rejections.
+        // they learned that this node accepts no more operations. The replies to the second request show that the peers
+        // have received this node's rejections.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connected, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds

@@ -25,11 +25,12 @@ extension Node {
     static let isolation = NodeCondition(
         .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
-    /// Whether clients should use other nodes, because this node can reach no peer and leads no partition on its own.
+    /// Whether clients should use other nodes, because this node can reach no peer and is not the leader of any
+    /// partition.
     ///
-    /// Container platforms publish a node's name, or let connections through to it, only once it is ready. Unresolvable
-    /// names are therefore ignored, both those of peers and, as far as the controller knows, this node's own. Otherwise
-    /// nodes would wait forever for each other to become ready.
+    /// Container platforms publish a node's name, or let connections through to the node, only once the node is ready.
+    /// Unresolvable names are therefore ignored, both those of peers and, as far as the controller knows, this node's
+    /// own. Otherwise nodes would wait forever for each other to become ready.
     func isCutOff(_ report: CoreReport) -> Bool {
         guard report.connected.isEmpty, report.leading.isEmpty else { return false }
         let failures = network.failures
@@ -43,7 +44,7 @@ extension Node {
         }
     }
 
-    /// Reports to the controller which peers this node cannot reach.
+    /// Adds the peers that this node cannot reach to the heartbeat.
     func noteLinks(in heartbeat: inout Heartbeat) {
         let missed = network.failures.filter { $0.kind != .noInbound }
         heartbeat.unreachable = missed.map(\.peer.node)

@@ -3,7 +3,7 @@ import KVSystem
 import KVReplication
 import KVPeers
 
-/// Pages of keys over all partitions, requested from the partitions' leaders and merged.
+/// Key listing: requests pages from the leaders of all partitions, and merges them.
 extension Node {
     private static let retryMilliseconds: UInt64 = 20
     private static let slowRetryMilliseconds: UInt64 = 200
@@ -69,9 +69,10 @@ extension Node {
         }
     }
 
-    /// A partition is missing from a page if the queried node does not lead it, one of its records is corrupt, or its
-    /// writes are stalled. The page does not give the reason, so this queries the node. A node that does lead remains
-    /// the presumed leader, because no other node could list the partition's keys.
+    /// Forgets the presumed leaders that turn out to be followers. A partition is missing from a page if the queried
+    /// node is not its leader, one of its records is corrupt, or its writes are stalled. The page does not give the
+    /// reason, so this method queries the node. A node that is the leader remains the presumed leader, because no other
+    /// node could list the partition's keys.
     private func distrustFollowers(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
         await withTaskGroup(of: Void.self) { tasks in
             for (node, partition) in refused {
@@ -135,7 +136,7 @@ private struct Merge {
     /// The entries that `add` has left out.
     var uncommitted: [KeyRecord] = []
     private var entries: [KeyRecord] = []
-    /// The key up to which every page that ended early is complete.
+    /// The key up to which all pages are complete; `nil` if no page ended early.
     private var reach: Key?
 
     init(limit: Int, partitions: Int) {

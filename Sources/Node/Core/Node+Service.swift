@@ -58,8 +58,8 @@ extension Node: NodeService {
             partition: partition, leader: Self.leader(replicas, believed: leaderName), replicas: replicas)
     }
 
-    /// The replica that reports that it is the leader. Otherwise the presumed leader, unless that node has just
-    /// reported that it is not.
+    /// The name of the replica that reports being the leader. If there is none, returns the presumed leader, unless
+    /// that node has just reported that it is not the leader.
     static func leader(_ replicas: [ReplicasReply.Replica], believed: String?) -> String? {
         if let leader = replicas.first(where: \.isLeader) { return leader.node }
         let denies = replicas.contains { $0.node == believed && $0.state != .unreachable }

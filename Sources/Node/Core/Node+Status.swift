@@ -37,7 +37,7 @@ extension Node {
         return status
     }
 
-    /// Causes come before their effects.
+    /// The node's health problems, with causes before their effects.
     private func reasons(_ report: CoreReport) -> [HealthReason] {
         var reasons = report.storageReasons
         func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
@@ -77,7 +77,8 @@ extension Node {
         return status
     }
 
-    /// No name starts with `backend_`: that prefix belongs to the backend's own statistics, which a plugin names.
+    /// The storage's latency histograms. No name starts with `backend_`: that prefix belongs to the backend's own
+    /// statistics, whose names a plugin chooses.
     private func histograms(_ latency: StorageLatency) -> [NodeStatus.Histogram] {
         [
             .init(name: "storage_commit", help: "Time to commit one batch to the backend.", durations: latency.commits),

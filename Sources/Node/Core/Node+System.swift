@@ -8,8 +8,8 @@ extension Node {
     /// This node's replica of the system partition, for the embedded controller.
     package var system: any SystemPartition { systemAccess }
 
-    /// Requests a transfer of the system partition's leadership. The function does not retain the node, which owns the
-    /// controller through its link.
+    /// A closure that requests a transfer of the system partition's leadership. It does not retain the node, which owns
+    /// the controller through its link.
     package var controllerTransfer: @Sendable (NodeID) -> Void {
         let access = systemAccess
         return { access.transferLeadership(to: $0) }
@@ -48,7 +48,7 @@ final class SystemAccess: SystemPartition {
             core.system.submit(request, completion: waiter.finish)
         }
         guard core.put(command) else { return .rejected }
-        // A blocked event loop cannot enforce the timeout.
+        // This wait has its own timeout, because a blocked event loop cannot enforce the request's timeout.
         _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
         return waiter.response.locked { $0 }
     }

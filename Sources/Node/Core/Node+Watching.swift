@@ -7,7 +7,7 @@ extension Node {
     private static let retryMilliseconds = 50
     /// Queued changes are combined into reports of about this size.
     private static let reportBytes: Int = 256 << 10
-    /// How long to search for the checkpoint of a short ID while some nodes do not respond.
+    /// How long to search for the checkpoint of a short event ID while some nodes do not respond.
     private static let lookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
@@ -55,7 +55,8 @@ extension Node {
         core.put(.perform { $0?.requests.share(bytes, as: id) })
     }
 
-    /// Fetches the checkpoint that the cursor refers to, if any. `nil` if no node has it, which causes a reset.
+    /// Expands a short cursor by fetching the checkpoint that it refers to, if any. Returns `nil` if no node has the
+    /// checkpoint, which resets the watch.
     private func complete(_ cursor: WatchCursor) async -> WatchCursor? {
         guard let id = cursor.checkpoint else { return cursor }
         guard level >= ClusterLevel.watchContinuity, let report = await core.report(), let me = report.identity?.node

@@ -9,9 +9,9 @@ import Synchronization
 /// A node, composed of a backend, a replication policy and links to its peers. It serves the cluster's keys through
 /// `NodeService`.
 ///
-/// Lifecycle: `init` opens the data. It blocks, for minutes if a large file backend has crashed. `run` serves until its
-/// task is cancelled, then stops cleanly: all operations have completed, the overlay is flushed to the backend, and the
-/// journal is empty.
+/// Lifecycle: `init` opens the storage. It blocks, for minutes if a large file backend has crashed. `run` serves until
+/// its task is cancelled, then stops cleanly: all operations have completed, the overlay is flushed to the backend, and
+/// the journal is empty.
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
@@ -26,7 +26,7 @@ public final class Node: Sendable {
     let session: ControllerSession
     let exchange: HeartbeatExchange
     let disk: DiskSize
-    /// Monotonic milliseconds.
+    /// When the node was created, in monotonic milliseconds.
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemAccess
@@ -35,11 +35,11 @@ public final class Node: Sendable {
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
     /// - Parameters:
-    ///   - directory: the data directory, locked for this process; `run` releases it when it ends.
+    ///   - directory: the data directory, locked for this process; `run` releases it before returning.
     ///   - loop: runs the core and the peer links. HTTP connections on the same loop are served without a thread
     ///     switch.
-    ///   - makeNetwork: receives this node's identity and the callback for peer events; its event loop group must be
-    ///     `loop`.
+    ///   - makeNetwork: creates the transport from this node's identity and the callback for peer events. The
+    ///     transport's event loop group must be `loop`.
     /// - Throws: `StorageError` (`.foreign` if the directory holds another node's data), or the errors of
     ///   `makeNetwork`.
     public init(
@@ -89,9 +89,9 @@ public final class Node: Sendable {
         network.update(level: level)
     }
 
-    /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over its leaderships,
-    /// its operations end, and only then do its links close. `leave` performs the first step while clients are still
-    /// served.
+    /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's
+    /// leaderships, its operations finish, and only then do its links close. `leave` performs the first step while
+    /// clients are still served.
     /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
     ///   journal); `NodeReplaced` if the node must restart as a new member.
     public func run() async throws {

@@ -14,8 +14,8 @@ public protocol NodeService: BackupSource {
     var hasOnePartition: Bool { get }
 
     /// Runs one operation on the leader of its key, locally or on another node, within `timeoutMilliseconds`. If an
-    /// election is in progress, it waits for the result. `completion` is called once with the outcome, on any thread,
-    /// perhaps before this returns; it must not block.
+    /// election is in progress, the operation waits for the new leader. `completion` is called once with the outcome,
+    /// on any thread, perhaps before this method returns; it must not block.
     func submit(
         _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void)
 
@@ -24,7 +24,8 @@ public protocol NodeService: BackupSource {
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
         completion: @escaping @Sendable (Int, OperationResult) -> Void)
 
-    /// Runs a write. If this node leads its partition, also returns the write's path through the replicas.
+    /// Runs a write. If this node is the leader of the key's partition, also returns the write's path through the
+    /// replicas.
     func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (result: OperationResult, path: WritePath?)
 
     /// This node's own record of a key, read without contacting other nodes. It may be stale, or may never have been
@@ -68,7 +69,7 @@ extension NodeService {
         }
     }
 
-    /// Without checkpoints, a watch that resumes from a short ID starts with a reset.
+    /// Does nothing. Without checkpoints, a watch that resumes from a short event ID starts with a reset.
     public func save(checkpoint: WatchCursor, as id: UInt64) {}
 
     public func trace(
@@ -88,7 +89,7 @@ extension NodeService {
 /// The outcome of an operation, and the leader that decided it.
 public struct OperationResult: Hashable, Sendable {
     public var outcome: Outcome
-    /// The name of the leader that decided it, if one did.
+    /// The name of the leader that decided the outcome, if any.
     public var leader: String?
 
     public init(outcome: Outcome, leader: String?) {
@@ -98,11 +99,11 @@ public struct OperationResult: Hashable, Sendable {
 }
 
 public struct ListRequest: Hashable, Sendable {
-    /// Only keys that start with these bytes; empty means all.
+    /// Lists only keys that start with these bytes; empty means all keys.
     public var prefix: [UInt8]
-    /// Only keys greater than this one.
+    /// Lists only keys greater than this key.
     public var after: Key?
-    /// 1 to 1000.
+    /// The maximum number of entries in the page, from 1 to 1000.
     public var limit: Int
     public var values: Bool
     /// Whether to list only this node's own records, without contacting other nodes.
@@ -120,14 +121,14 @@ public struct ListRequest: Hashable, Sendable {
 }
 
 public struct WatchRequest: Hashable, Sendable {
-    /// Only keys that start with these bytes; empty means all.
+    /// Reports only keys that start with these bytes; empty means all keys.
     public var prefix: [UInt8]
     public var values: Bool
-    /// The position at which an earlier watch ended, on any node. `nil` starts at the present.
+    /// The position to resume from, where an earlier watch on any node stopped. With `nil`, the watch starts now.
     public var after: WatchCursor?
-    /// The only key to report, which equals `prefix`.
+    /// The only key to report, if the watch is for a single key. Its bytes equal `prefix`.
     public private(set) var key: Key?
-    /// Can take small reports instead of the listener: see `WatchShortcut`.
+    /// A fast path that can receive small reports in place of the listener: see `WatchShortcut`.
     package var shortcut: WatchShortcut?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
@@ -141,7 +142,7 @@ public struct WatchRequest: Hashable, Sendable {
         self.after = after
     }
 
-    /// The shortcut is not compared, because it only changes how reports are delivered.
+    /// Compares everything except `shortcut`, which only changes how reports are delivered.
     public static func == (one: Self, other: Self) -> Bool {
         one.prefix == other.prefix && one.values == other.values && one.after == other.after && one.key == other.key
     }
@@ -164,7 +165,7 @@ public struct WatchReport: Sendable {
     public var cursor: WatchCursor
     /// Whether the watch is still catching up, or cannot follow one of its partitions.
     package var isBehind: Bool = false
-    /// Set if other watchers have the same cursor.
+    /// The cached event IDs, if other watchers have the same cursor.
     var ids: SharedWatchIDs?
 
     public init(changes: [ChosenChange] = [], isReset: Bool = false, cursor: WatchCursor) {
@@ -173,7 +174,8 @@ public struct WatchReport: Sendable {
         self.cursor = cursor
     }
 
-    /// Whether no further change of the same transaction follows. A transaction is never split between reports.
+    /// Whether the change at `index` is the last one of its transaction, or is not part of one. A transaction is never
+    /// split between reports.
     package func endsTransaction(at index: Int) -> Bool {
         guard index + 1 < changes.count, let transaction = changes[index].transaction,
             changes[index + 1].transaction == transaction
@@ -202,8 +204,8 @@ public struct ListReply: Hashable, Sendable {
     public var reach: Key?
     /// The partitions that could not be read. Their keys are missing from this page.
     public var incomplete: [PartitionID]
-    /// Whether the page is incomplete while a disk in the cluster is full. A value that no write quorum has space for
-    /// stays uncommitted, and until it is deleted or stored, its partition cannot be listed.
+    /// Whether the page is incomplete while a disk in the cluster is full. If no write quorum has space for a value,
+    /// the value stays uncommitted, and its partition cannot be listed until the value is deleted or stored.
     package var isBlockedBySpace = false
 
     public init(entries: [Entry], reach: Key?, incomplete: [PartitionID]) {
@@ -255,14 +257,15 @@ public struct ReplicasReply: Hashable, Sendable {
 /// A node's own view of its status.
 public struct NodeStatus: Hashable, Sendable {
     public var name: String
-    /// `nil` until the controller has assigned one.
+    /// The node's ID; `nil` until the controller has assigned one.
     public var id: NodeID?
     public var clusterName: String
-    /// `nil` while the node has no cluster map.
+    /// The cluster's ID; `nil` while the node has no cluster map.
     package var clusterID: UInt64?
     public var mapEpoch: UInt64
     public var backend: String
-    /// `false` if the node cannot make writes durable, or has not joined a cluster yet.
+    /// Whether the node is ready to serve. It is `false` if the node cannot make writes durable, or has not joined a
+    /// cluster yet.
     public var isReady: Bool
     /// Human-readable descriptions of problems; empty if the node is healthy.
     public var reasons: [String]
@@ -289,9 +292,9 @@ public struct NodeStatus: Hashable, Sendable {
     package var conditions: [NodeCondition] = []
     /// The duration of the longest disk stall in progress.
     package var stallMilliseconds: UInt64 = 0
-    /// See `BackendLabel.name`; `nil` means the same as `backend`.
+    /// The backend's own name (`BackendLabel.name`); `nil` means the same as `backend`.
     package var backendName: String?
-    /// At most `bytesOnDisk`.
+    /// The space in the backend's files that it can reuse; at most `bytesOnDisk`.
     package var bytesReusable: UInt64 = 0
     package var histograms: [Histogram] = []
 

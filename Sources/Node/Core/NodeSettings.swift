@@ -12,7 +12,7 @@ public struct NodeSettings: Sendable {
     public var peerAddress: String
     /// `host:port` of the admin API, if this node can run the embedded controller.
     package var controlAddress: String?
-    /// See `Heartbeat.settingsChecksum`.
+    /// A checksum of the settings, which heartbeats carry: see `Heartbeat.settingsChecksum`.
     package var settingsChecksum: UInt32?
     package var launch: NodeLaunch?
     public var zone: String
@@ -22,7 +22,8 @@ public struct NodeSettings: Sendable {
     public var weight: Int?
     /// The backend's type, for display.
     public var backend: String
-    /// Takes precedence over `backend`. Called on any thread for each heartbeat and status; it must not block.
+    /// Returns the backend in use, and takes precedence over `backend`. Called on any thread for each heartbeat and
+    /// status; it must not block.
     package var currentBackend: (@Sendable () -> BackendLabel)?
     public var heartbeatMilliseconds: UInt64
     public var maximumValueLength: Int
@@ -30,8 +31,8 @@ public struct NodeSettings: Sendable {
     public var maximumOperations: Int
     public var version: String
     public var machine: MachineSettings
-    /// Whether a second replica confirms the versions on which this node, as the leader, bases the outcomes of
-    /// operations.
+    /// Whether this node, as the leader, has a second replica confirm the versions that an operation's outcome depends
+    /// on.
     public var verifiesReads = true
     /// The memory for the queues of all backup scans, in bytes.
     package var backupBytes = 512 << 20
@@ -70,6 +71,8 @@ public struct NodeSettings: Sendable {
 
 /// The link to the controller: one call per heartbeat.
 public protocol ControllerLink: Sendable {
-    /// - Throws: if the controller is unreachable or does not respond in time. The node keeps serving without it.
+    /// Sends a heartbeat, and returns the controller's reply.
+    /// - Throws: if the controller is unreachable or does not respond in time. The node keeps serving without the
+    ///   controller.
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply
 }

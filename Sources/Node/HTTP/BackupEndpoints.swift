@@ -59,8 +59,8 @@ struct BackupEndpoints {
         return try JSON.response(["counter": counter])
     }
 
-    /// `POST /backup/report`. It only checks the report, which `AuditedRequest` then records. A snapshot takes many
-    /// requests to several nodes, so only the client knows how it ended.
+    /// `POST /backup/report`. The handler only validates the report, which `AuditedRequest` then records. A snapshot
+    /// takes many requests to several nodes, so only the client knows the snapshot's outcome.
     func report(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
         let counts: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]

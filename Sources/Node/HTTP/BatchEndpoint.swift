@@ -12,7 +12,8 @@ internal import NIOCore
 /// `POST /batch` runs many operations in one request and returns a status for each. It is not atomic: each operation is
 /// independent. Operations on one key run in the given order, and operations on different keys run concurrently.
 ///
-/// With `stream=true` they have no order, and a slow operation does not delay the results of other operations.
+/// With `stream=true` the operations are unordered, and a slow operation does not delay the results of other
+/// operations.
 struct BatchEndpoint: FastPath {
     let service: KeyService
     let bounds: BodyBounds

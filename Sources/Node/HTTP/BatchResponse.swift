@@ -16,12 +16,12 @@ struct BatchResponse: Sendable {
     let server: String
     let lease: MemoryLease
 
-    /// One document with all results, in request order.
+    /// Responds with one document that has all results, in request order.
     func collect(_ run: BatchRun, completion: @escaping @Sendable (Document) -> Void) {
         takeLine(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
     }
 
-    /// Lines of results in the order in which they arrive.
+    /// Responds with lines of results, in the order in which the results arrive.
     func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (Document) -> Void) {
         let timer: Scheduled<Void> = loop.scheduleTask(in: Self.gatherTime) { run.hurry() }
         takeLine(of: run, isStreamed: true) { line, isLast in

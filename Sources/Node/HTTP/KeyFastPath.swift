@@ -13,8 +13,8 @@ struct KeyFastPath: FastPath {
     let service: KeyService
     let bounds: BodyBounds
 
-    /// The maximum length of a body on this path. The general path handles longer bodies, and buffers no more of them
-    /// than necessary.
+    /// The maximum length of a body on this path. The general path handles longer bodies, and buffers only as much of a
+    /// body as necessary.
     let maximumBodyLength = 64 << 10
 
     func takes(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }

@@ -24,9 +24,9 @@ struct KeyRequest {
     let timeout: Int
     /// Whether only this node's own data is requested.
     let isLocal: Bool
-    /// Whether all nodes understand the entity tags of a value's JSON form.
+    /// Whether a value's JSON form gets its own entity tag, which requires that all nodes understand such tags.
     let formsHaveTags: Bool
-    /// Whether the response to a write includes its path through the replicas.
+    /// Whether the response to a write includes the write's path through the replicas.
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
@@ -88,10 +88,11 @@ struct KeyRequest {
         }
     }
 
-    /// `curl -d` sends a form's content type, which is treated as JSON.
+    /// A hint for error messages. `curl -d` sends a form's content type, which is treated as JSON.
     private static let rawBodyHint: String = "; send a raw value with Content-Type: application/octet-stream"
 
-    /// The timeout if the query has no other parameter, as in most requests of the client libraries.
+    /// The timeout if the query has no other parameter, as in most requests of the client libraries. Returns `nil` if
+    /// the query needs full parsing.
     static func plainTimeout(in query: Substring?) -> Int? {
         guard let query else { return ServiceLimits.defaultTimeout }
         let name: String.UTF8View = "timeout=".utf8
@@ -108,7 +109,7 @@ struct KeyRequest {
         rest.suffix(increment.utf8CodeUnitCount).elementsEqual(increment.description.utf8)
     }
 
-    /// The maximum length of the request's body in bytes; `nil` when it has none.
+    /// The maximum length of the request's body in bytes; `nil` if the request takes no body.
     func bodyLimit(_ bounds: BodyBounds) -> Int? {
         switch verb {
         case .get, .delete: nil
@@ -117,7 +118,7 @@ struct KeyRequest {
         }
     }
 
-    /// The operation, and whether its value keeps the previous value's expiry.
+    /// Parses the body. Returns the operation, and whether its value keeps the previous value's expiry.
     /// - Throws: 400 or 415 for an invalid body or condition.
     func call(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {

@@ -72,8 +72,9 @@ extension KeyRequest {
         return document
     }
 
-    /// Explains a weak tag in `If-Match`, which never matches (RFC 9110, 13.1.1). Such a tag comes from a response that
-    /// a proxy has changed. Without the explanation, the message would name exactly the version that the client sent.
+    /// Adds an explanation to the problem if `If-Match` has only a weak tag, which never matches (RFC 9110, 13.1.1).
+    /// Such a tag comes from a response that a proxy has changed. Without the explanation, the message would name
+    /// exactly the version that the client sent.
     private func explained(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
         guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
         var problem = problem
@@ -112,7 +113,8 @@ extension JSONWriter {
         }
     }
 
-    /// Writes the path of a write. Its times are included only if the node that received the request leads the key.
+    /// Writes the path of a write. The times are included only if the node that received the request is the key's
+    /// leader.
     mutating func path(_ path: WritePath?, asked: String, leader: String?) {
         name("path")
         beginObject()

@@ -87,7 +87,8 @@ extension JSONScanner {
 }
 
 extension JSONWriter {
-    /// Writes the result of one operation in a list. If `execute` throws a `Problem`, that is written as the result.
+    /// Writes the result of one operation in a list. If `execute` throws a `Problem`, the problem is written as the
+    /// result.
     mutating func result(
         of item: NamedOperation, index: Int? = nil, leader: String? = nil,
         _ execute: () throws(Problem) -> OperationResult

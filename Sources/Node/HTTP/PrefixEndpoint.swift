@@ -8,7 +8,8 @@ internal import KVService
 
 /// `GET /count` and `DELETE /keys`. Each request does a bounded amount of work and returns a cursor for the rest.
 struct PrefixEndpoint {
-    /// The cursor before the first key: a NUL, which no key contains. An empty cursor would end many clients' loops.
+    /// The cursor before the first key: a NUL, which no key contains. Many clients would mistake an empty cursor for
+    /// the end.
     private static let start = Base64.encodeURLSafe([0])
     private static let parameters = ["prefix", "cursor", "timeout", "node"]
 
@@ -61,7 +62,7 @@ struct PrefixEndpoint {
         return Document(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
-    /// Encodes the last key. If there are several passes, a NUL and the number of the pass precede it.
+    /// Encodes the last key as a cursor. If there are several passes, a NUL and the number of the pass precede the key.
     private static func cursor(_ progress: PrefixProgress) -> [UInt8] {
         let bytes = (progress.pass == .only ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
         return bytes.isEmpty ? start : Base64.encodeURLSafe(bytes)

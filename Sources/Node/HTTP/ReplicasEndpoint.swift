@@ -26,7 +26,8 @@ struct ReplicasEndpoint {
         return Response(status: .ok, headers: headers, body: body(key, reply))
     }
 
-    /// Compares each replica's record with the leader's, or with the newest record if the leader's is unavailable.
+    /// Builds the response body. Each replica's record is compared with the leader's record, or with the newest record
+    /// if the leader's is unavailable.
     private func body(_ key: Key, _ reply: ReplicasReply) -> ResponseBody {
         let leader = reply.replicas.first { $0.isLeader && ($0.state == .ok || $0.state == .missing) }
         let newest = reply.replicas.compactMap(\.record).max { $0.version < $1.version }

@@ -6,7 +6,8 @@ package import KVOperations
 package import KVProtocols
 package import KVService
 
-/// The only code that maps outcomes to HTTP statuses. The in-process client derives its errors from them too.
+/// The only code that maps outcomes to HTTP statuses. The in-process client also derives its errors from these
+/// statuses.
 ///
 /// | outcome | status |
 /// |---|---|
@@ -27,6 +28,7 @@ package enum StatusMapping {
         case nothingToDelete
     }
 
+    /// Maps a successful outcome to its response.
     /// - Throws: the `Problem` for a failed outcome.
     package static func success(of result: OperationResult, to operation: Operation) throws(Problem) -> Success {
         switch result.outcome {
@@ -55,6 +57,7 @@ package enum StatusMapping {
         }
     }
 
+    /// Returns whether the transaction's comparisons held, and the outcomes of its operations.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction

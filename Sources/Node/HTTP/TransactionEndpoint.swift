@@ -78,6 +78,7 @@ struct TransactionEndpoint: FastPath {
 }
 
 extension TransactionBody {
+    /// Builds the response to the transaction.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> Document {
         let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
@@ -98,7 +99,8 @@ extension TransactionBody {
 
 /// The body of a request: `{"if": […], "then": […], "else": […]}`, each optional.
 struct TransactionBody {
-    /// Enough for the maximum number of keys, and for values in which every byte is escaped.
+    /// The maximum length of a body in bytes: enough for the maximum number of keys, and for values in which every byte
+    /// is escaped.
     static let maximumLength = 8 << 20
 
     private(set) var tests: [Transaction.Test] = []

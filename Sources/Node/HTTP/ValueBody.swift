@@ -40,8 +40,8 @@ struct ValueBody {
         }
     }
 
-    /// Rejects a document that describes a value but has no JSON content type. Many HTTP libraries send none by
-    /// default, and storing the document's text is never intended.
+    /// Rejects a document that describes a value but has no JSON content type. Many HTTP libraries send no content type
+    /// by default, and storing the document's text is never intended.
     private static func requireType(of body: ByteBuffer) throws(Problem) {
         guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return }
         do { _ = try parse(body) } catch { return }
@@ -95,7 +95,7 @@ struct ValueFields {
     private var isBase64: Bool?
     private(set) var ttl: Double?
 
-    /// Reads the value of the field `name`. Returns `false` if it is not one of these fields.
+    /// Reads the value of the field `name`. Returns `false` if `name` is not `value`, `encoding` or `ttl`.
     mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) -> Bool {
         switch name {
         case "value":
@@ -120,7 +120,7 @@ struct ValueFields {
         return true
     }
 
-    /// The decoded value; `nil` when there was none.
+    /// The decoded value; `nil` if there was no `value` field.
     func value(_ json: inout JSONScanner) throws(JSONError) -> [UInt8]? {
         guard text != nil || isBase64 == nil else { throw json.error("\"encoding\" needs a \"value\"") }
         guard let text, isBase64 == true else { return text }

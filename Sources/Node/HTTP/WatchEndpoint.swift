@@ -11,14 +11,14 @@ internal import NIOCore
 /// `GET /watch`: streams every change of a key, or of the keys under a prefix, as server-sent events, from any node.
 ///
 /// - `put`, `delete`, `expire`: a change that is durable on a write quorum. The changes of one key arrive in order.
-/// - `reset`: every change from now on is sent, and `GET /keys` returns the current state. It is sent before the first
-///   change, and again if changes were lost.
-/// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending it as
+/// - `reset`: every change from now on is sent, and `GET /keys` returns the current state. A reset is sent before the
+///   first change, and again if changes were lost.
+/// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending that ID as
 ///   `Last-Event-ID` to any node resumes the stream from there. Events after the last ID are repeated.
 struct WatchEndpoint {
     private struct NoMemory: Error {}
 
-    /// How long a stream waits for memory before it ends. Its client then resumes it.
+    /// How long a stream waits for memory before it is closed. The client then resumes the stream.
     private static let memoryTimeout = Duration.seconds(2)
 
     let service: KeyService
@@ -27,7 +27,7 @@ struct WatchEndpoint {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["prefix", "key", "values", "heartbeat"])
         let heartbeat: Duration = .seconds(try query.integer("heartbeat", in: ServiceLimits.heartbeats) ?? 1)
-        // Older servers ignore a parameter of the media type, whereas they would reject one in the query.
+        // Older servers ignore a parameter of the media type, whereas they would reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)

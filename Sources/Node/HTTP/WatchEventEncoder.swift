@@ -10,7 +10,8 @@ internal import Synchronization
 final class WatchEventEncoder: Sendable {
     private let values: Bool
     private let reportsProgress: Bool
-    /// Locked because both the stream's task and its shortcut use it, one at a time.
+    /// The stream's position tracker. It is locked because both the stream's task and its shortcut use it, one at a
+    /// time.
     private let positions: Mutex<WatchPositions>
 
     init(values: Bool, reportsProgress: Bool, positions: WatchPositions) {
@@ -31,7 +32,7 @@ final class WatchEventEncoder: Sendable {
         return text.readableBytes > 0 ? text : nil
     }
 
-    /// The final position, so that the client resumes without repeated events.
+    /// The last event of the stream, with the final position, so that the client resumes without repeated events.
     func ending() -> ByteBuffer? {
         guard let mark = positions.locked({ $0.lastMark() }) else { return nil }
         var text = ByteBuffer()

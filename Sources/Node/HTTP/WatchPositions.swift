@@ -1,19 +1,20 @@
 package import KVHTTP
 package import KVNode
 
-/// Decides when a watch's stream reports its position, and encodes it. A client can resume from that position on any
-/// node.
+/// Decides when a watch's stream reports its position, and encodes the position. A client can resume from that position
+/// on any node.
 package struct WatchPositions {
     /// A reset or a heartbeat.
     package struct Mark {
         package let isReset: Bool
-        /// `nil` if the position has not changed.
+        /// The event ID; `nil` if the position has not changed.
         package let id: String?
         /// Whether the watch is still catching up, or cannot follow one of its partitions.
         package let isBehind: Bool
     }
 
-    /// The node reports once a second, so a heartbeat that is almost due would otherwise be a second late.
+    /// How early a heartbeat may be sent. The node reports once a second, so a heartbeat that is almost due would
+    /// otherwise be a second late.
     private static let tolerance = Duration.milliseconds(400)
 
     private let heartbeat: Duration
@@ -25,7 +26,7 @@ package struct WatchPositions {
     /// Whether changes were sent after the last ID.
     private var hasChanges: Bool = false
     private var lastCursor: WatchCursor?
-    /// The position after the changes so far.
+    /// The latest report, without its changes. It holds the position after the changes so far.
     private var reached: WatchReport?
     private var ids: WatchIDs
 
@@ -44,7 +45,7 @@ package struct WatchPositions {
         return cursor
     }
 
-    /// The mark that follows the changes of `news`, if one is due.
+    /// The reset or heartbeat to send after the changes of a report, if one is due.
     package mutating func mark(after news: WatchReport) -> Mark? {
         reached = news
         reached?.changes = []

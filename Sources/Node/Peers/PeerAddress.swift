@@ -10,7 +10,7 @@ public struct PeerAddress: Hashable, Sendable {
     public var incarnation: UInt64
     /// The lowest boot counter that is accepted.
     public var boot: UInt64
-    /// See `NodeInfo.certifiedSince`.
+    /// The earliest certificate that is accepted for this peer: see `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
 
     public init(node: NodeID, name: String, host: String, port: Int, incarnation: UInt64, boot: UInt64) {

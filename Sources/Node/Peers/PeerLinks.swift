@@ -20,8 +20,8 @@ public protocol PeerLinks: Sendable {
     /// Whether a queue to the peer is at least half full. The other half is reserved for replication.
     func isCongested(_ node: NodeID) -> Bool
 
-    /// Sets the mark that a peer is sent if its handshake is rejected for a low boot counter. Without it, the peer
-    /// would not learn of its rollback, and could vote with nodes that are unaware of it.
+    /// Sets the mark that a peer is sent if its handshake is rejected for a low boot counter. Without the mark, the
+    /// peer would not learn of its rollback, and could vote with nodes that are unaware of the rollback.
     func remember(_ mark: JournalMark)
 }
 

@@ -1,20 +1,20 @@
 public import KVProtocols
 public import KVReplication
 
-/// A message between two nodes. Frames hold many of these.
+/// A message between two nodes. One frame can hold many messages.
 public enum PeerMessage: Sendable {
-    /// A message between the machines of the same partition on two nodes.
+    /// A message between the state machines of the same partition on two nodes.
     case machine(PartitionID, Header, Message)
     /// A request from one node to another, outside the state machines. It gets one reply with the same ID, or none.
     case request(id: UInt64, PeerRequest)
     case reply(id: UInt64, PeerReply)
-    /// Since level 8.
+    /// A message for rollback detection. Since level 8.
     case journal(JournalMessage)
 }
 
 /// The messages by which nodes detect a rolled-back data directory.
 public enum JournalMessage: Hashable, Sendable {
-    /// Requests `remembered`.
+    /// Requests a `remembered` message.
     case query
     /// The last mark that the recipient announced to the sender, if any.
     case remembered(JournalMark?)
@@ -27,7 +27,7 @@ public struct JournalMark: Hashable, Sendable, Codable {
     public var node: NodeID
     public var incarnation: UInt64
     public var boot: UInt64
-    /// Random for each process, because a restored copy reuses boot counters.
+    /// A random number for each process. It is needed because a restored copy reuses boot counters.
     public var nonce: UInt64
     public var position: UInt64
 
@@ -39,7 +39,8 @@ public struct JournalMark: Hashable, Sendable, Codable {
         self.position = position
     }
 
-    /// A new ID or incarnation voids all earlier marks.
+    /// Whether the mark has this identity's node ID and incarnation. A new ID or incarnation invalidates all earlier
+    /// marks.
     public func belongs(to identity: NodeIdentity) -> Bool {
         node == identity.node && incarnation == identity.incarnation
     }
@@ -47,11 +48,11 @@ public struct JournalMark: Hashable, Sendable, Codable {
 
 /// A request to another node on behalf of a client.
 public enum PeerRequest: Hashable, Sendable {
-    /// Runs an operation on the partition's leader. A recipient that is not the leader rejects it. The timeout is the
-    /// remainder of the client's.
+    /// Runs an operation on the partition's leader. A recipient that is not the leader rejects the operation. The
+    /// timeout is the remainder of the client's timeout.
     case operation(PartitionID, Operation, timeoutMilliseconds: UInt32)
-    /// A request to a node that is not the leader to forward the operation, because the sender has no link to the
-    /// leader. Since level 6.
+    /// Requests that the recipient forward the operation to the leader, because the sender has no link to the leader.
+    /// Since level 6.
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit` keys, in ascending order across
     /// all the partitions.
@@ -64,10 +65,11 @@ public enum PeerRequest: Hashable, Sendable {
     case replica(PartitionID, Key)
     /// Continues a point-in-time scan of a partition that the recipient leads. Since level 8.
     case backup(PartitionID, BackupRequest)
-    /// Raises the leader's ballot counter. The outcome is `.passed` once it is at least this high. Since level 8.
+    /// Raises the leader's ballot counter. The outcome is `.passed` once the counter has reached the given value. Since
+    /// level 8.
     case versionFloor(PartitionID, UInt64)
     /// An opaque request to the application of a partition that the recipient leads. With `mayRelay`, a recipient that
-    /// is not the leader forwards it. Since level 8.
+    /// is not the leader forwards the request. Since level 8.
     case application(PartitionID, [UInt8], mayRelay: Bool)
     /// Requests the changes in these partitions, which the recipient leads, to keys that begin with `prefix`. The reply
     /// is sent when there are changes, or after `waitMilliseconds` at the latest.
@@ -77,7 +79,8 @@ public enum PeerRequest: Hashable, Sendable {
 /// A watcher's position in the changes of a partition.
 public struct WatchedPartition: Hashable, Sendable {
     public var partition: PartitionID
-    /// `nil` if no change is known yet, which requests all changes from now on.
+    /// The last version that the watcher has seen; `nil` if no change is known yet, which requests all changes from now
+    /// on.
     public var version: Version?
 
     public init(partition: PartitionID, version: Version?) {
@@ -88,11 +91,11 @@ public struct WatchedPartition: Hashable, Sendable {
 
 public enum PeerReply: Hashable, Sendable {
     case outcome(Outcome)
-    /// `unable` lists the requested partitions that this node does not lead, or currently cannot list completely
-    /// because a record is corrupt or writes are stalled. `reach` is the key up to which everything was examined, or
-    /// `nil` if no keys follow. It may be greater than the last entry, and there may be no entries.
+    /// A page of a listing. `unable` lists the requested partitions that this node does not lead, or currently cannot
+    /// list completely because a record is corrupt or writes are stalled. `reach` is the key up to which everything was
+    /// examined, or `nil` if no keys follow. It may be greater than the last entry, and there may be no entries.
     case list([KeyRecord], reach: Key?, unable: [PartitionID])
-    /// Empty if the node does not have the checkpoint.
+    /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)
     case backup(BackupReply)

@@ -3,9 +3,9 @@ public import KVProtocols
 /// The links of a running node, with their lifecycle and their state. `PeerNetwork` implements it over TCP and TLS, so
 /// that the node's core depends on neither. Any thread may call it, and only `start` and `shutdown` wait.
 public protocol PeerTransport: PeerLinks {
-    /// Listens and begins to dial. Set the peers first.
+    /// Starts listening and connecting to the peers. Set the peers first.
     /// - Returns: the port.
-    /// - Throws: if it cannot listen.
+    /// - Throws: if the transport cannot listen.
     func start() async throws -> Int
 
     /// Closes all links. No events follow.
@@ -17,7 +17,7 @@ public protocol PeerTransport: PeerLinks {
     /// Applies the cluster level to new connections.
     func update(level: Int)
 
-    /// Redials every peer under a new identity.
+    /// Reconnects to every peer under a new identity.
     func update(identity: NodeIdentity)
 
     /// Sets `missedBy`.

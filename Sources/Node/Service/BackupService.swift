@@ -6,9 +6,11 @@ package import KVSecurity
 
 /// Checks permissions and limits for the requests of `kv snapshot`. Thread-safe.
 package final class BackupService: Sendable {
-    /// Far below the protocol's limit, so that elections and recoveries can continue from there.
+    /// The allowed version floors. The maximum is far below the protocol's limit, so that elections and recoveries can
+    /// still raise the counter.
     package static let floors = 1...(1 << 61)
-    /// Versions never decrease, so only an administrator may raise them to where a `Double` is about to lose precision.
+    /// The highest floor that needs no admin permission. Versions never decrease, so only an administrator may raise
+    /// them to where a `Double` is about to lose precision.
     private static let highestUnprivilegedFloor = 1 << 52
 
     private let node: any NodeService
@@ -25,7 +27,8 @@ package final class BackupService: Sendable {
         throw ServiceError(.noMap, "\(node.name) has not received the cluster map yet; retry later")
     }
 
-    /// A floor affects all keys, so it needs write permission for all keys.
+    /// Whether the grant allows setting a version floor. A floor affects all keys, so it needs write permission for all
+    /// keys.
     package func mayRaiseVersions(_ grant: Grant) -> Bool { grant.rights >= .write && grant.prefix.isEmpty }
 
     /// The next page of a point-in-time scan. Temporary conditions, which the client can retry, are thrown as errors.

@@ -1,7 +1,8 @@
 /// The deadline that all operations of a batch share.
 struct BatchDeadline: Sendable {
     private let end: ContinuousClock.Instant
-    /// A write that starts later than this would probably end with an unknown outcome.
+    /// The latest time at which an operation may start. A write that starts later would probably have an unknown
+    /// outcome.
     private let lastStart: ContinuousClock.Instant
 
     init(milliseconds: Int, from now: ContinuousClock.Instant) {

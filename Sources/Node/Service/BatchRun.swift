@@ -5,22 +5,22 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Runs the operations of one batch concurrently under one deadline, without a task for each. Thread-safe, but supports
-/// only one consumer.
+/// Runs the operations of one batch concurrently under one deadline, without a task for each operation. Thread-safe,
+/// but supports only one consumer.
 package final class BatchRun: Sendable {
-    /// `result` is `nil` for a get whose value no longer fits into the response.
+    /// An operation's index and result. `result` is `nil` for a get whose value no longer fits into the response.
     package typealias Result = (index: Int, result: OperationResult?)
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
     /// The maximum number of operations in flight, unless they are all stalled.
     static let window: Int = 64
-    /// Another window starts after this time without a result, so that an unavailable partition cannot hold up the
-    /// other keys.
+    /// After this time without a result, another `window` of operations starts, so that an unavailable partition cannot
+    /// hold up the other keys.
     private static let stall: Duration = .milliseconds(100)
 
     private struct State {
-        /// Operations that have not started and do not have to wait for another one.
+        /// The operations that have not started and do not have to wait for another operation.
         var unstarted: ArraySlice<Int>
         var ready: [Int] = []
         var isSubmitting: Bool = false
@@ -33,7 +33,7 @@ package final class BatchRun: Sendable {
 
         var hasNews: Bool { unfinished == 0 || isHurried && !results.isEmpty }
 
-        /// Whether a value fits into the response. The first one always does.
+        /// Counts a value against the response's limit, and returns whether it fits. The first value always fits.
         mutating func admit(valueOf bytes: Int) -> Bool {
             let fits: Bool = !isFull && (valueBytes == 0 || valueBytes + bytes <= ServiceLimits.responseValueBytes)
             if fits { valueBytes += bytes }
@@ -44,7 +44,7 @@ package final class BatchRun: Sendable {
 
     private let node: any NodeService
     private let operations: [Operation]
-    /// For each operation, the next one on the same key. Empty if the order does not matter.
+    /// For each operation, the index of the next operation on the same key. Empty if the order does not matter.
     private let successors: [Int?]
     private let deadline: BatchDeadline
     private let lease: MemoryLease
@@ -71,7 +71,7 @@ package final class BatchRun: Sendable {
                 unstarted: firsts.dropFirst(window), ready: Array(firsts.prefix(window)), unfinished: operations.count)
         )
         submitReady()
-        // A smaller window bounds the memory for very large values.
+        // A smaller window is never widened, because it bounds the memory for very large values.
         if firsts.count > window, window == Self.window, onResult == nil { widenWhenStalled() }
     }
 
@@ -85,6 +85,7 @@ package final class BatchRun: Sendable {
         }
     }
 
+    /// Starts another window if `count` operations are still unfinished.
     /// - Returns: the number of unfinished operations; `nil` once all windows have started.
     private func widen(ifUnfinished count: Int) -> Int? {
         defer { submitReady() }
@@ -111,7 +112,8 @@ package final class BatchRun: Sendable {
         return (firsts, successors)
     }
 
-    /// Delivers the new results when all operations have finished or, after `hurry`, as soon as there is one.
+    /// Delivers the new results when all operations have finished or, after `hurry`, as soon as any result is
+    /// available.
     /// - Parameter consumer: called once, on any thread. It must not block.
     package func takeResults(_ consumer: @escaping Consumer) { update { $0.consumer = consumer } }
 
@@ -127,7 +129,8 @@ package final class BatchRun: Sendable {
         if let delivery { delivery.consumer(delivery.results, delivery.isLast) }
     }
 
-    /// Only one caller at a time runs this loop, because an operation may finish before `submit` returns.
+    /// Submits the operations that are ready. Only one caller at a time runs this loop, because an operation may finish
+    /// before `submit` returns.
     private func submitReady() {
         guard state.locked({ !$0.ready.isEmpty && !exchange(&$0.isSubmitting, with: true) }) else { return }
         while true {

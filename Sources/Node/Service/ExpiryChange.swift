@@ -3,8 +3,8 @@ internal import KVNode
 internal import KVOperations
 internal import KVProtocols
 
-/// Changes a key's expiry by writing its value again with compare-and-swap, so that it never undoes a concurrent write
-/// or revives an expired key.
+/// Changes a key's expiry by writing its value again with compare-and-swap, so that the change never undoes a
+/// concurrent write or revives an expired key.
 struct ExpiryChange {
     let node: any NodeService
     let key: Key

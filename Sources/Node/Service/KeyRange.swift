@@ -17,7 +17,7 @@ package struct KeyRange: Sendable {
         self.end = end
     }
 
-    /// An empty bound means unbounded.
+    /// Creates a range from its bounds. An empty bound means unbounded.
     /// - Throws: `badParameter` if a non-empty bound is not a valid key.
     package init(start: [UInt8], end: [UInt8]) throws(ServiceError) {
         func bound(_ bytes: [UInt8], _ name: String) throws(ServiceError) -> Key? {

@@ -12,7 +12,7 @@ internal import Synchronization
 /// together.
 ///
 /// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
-/// service reserves memory in it for the values that it returns, and the front end adds the cost of its encoding.
+/// service reserves memory in the lease for the returned values, and the front end adds the cost of encoding them.
 public final class KeyService: Sendable {
     package typealias FrontEndMetrics = @Sendable () -> (counters: [NodeStatus.Counter], gauges: [NodeStatus.Counter])
 
@@ -28,12 +28,12 @@ public final class KeyService: Sendable {
     private let watches: StreamLimit
     private let isStopping = Atomic(false)
     private let localReads = ReadQueue(concurrency: 64)
-    /// Each replica sends its whole value.
+    /// Limits concurrent replica comparisons, in which each replica sends its whole value.
     private let replicaReads = ReadQueue(concurrency: 32)
-    /// A listing with values holds up to 4 MiB from each leader until the pages are merged.
+    /// Limits concurrent listings with values. Each holds up to 4 MiB from each leader until the pages are merged.
     private let valueListings = ReadQueue(concurrency: 16)
     private let keyListings = ReadQueue(concurrency: 128)
-    /// Each prefix delete has hundreds of operations in flight.
+    /// Limits concurrent prefix scans. Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
     private let readerBatches: ReaderBatches = ReaderBatches()
 
@@ -57,7 +57,7 @@ public final class KeyService: Sendable {
     package var level: Int { node.level }
     package var valueLimits: ValueLimits { rules.valueLimits }
 
-    /// Needs no grant, because readiness probes have none.
+    /// The node's status, including the front ends' metrics. It needs no grant, because readiness probes have none.
     package func status() async -> NodeStatus {
         var status = await node.status()
         let (counters, gauges) = frontEndMetrics()
@@ -68,7 +68,7 @@ public final class KeyService: Sendable {
 
     // MARK: Single keys
 
-    /// Runs a get, put, delete or increment. Only `keepsExpiry` starts a task.
+    /// Runs a get, put, delete or increment. It starts a task only if `keepsExpiry` is set.
     ///
     /// Inlinable so that the receiver is stored in the one closure that the node needs, and is called directly.
     /// - Parameter keepsExpiry: whether a put keeps the expiry of the value that it replaces.
@@ -119,7 +119,7 @@ public final class KeyService: Sendable {
         return await write.run()
     }
 
-    /// Changes the expiry of an existing key, which gives it a new version.
+    /// Changes the expiry of an existing key, which gives the key a new version.
     /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
     package func setExpiry(
         of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: MemoryLease
@@ -159,13 +159,14 @@ public final class KeyService: Sendable {
     /// called once, on any thread.
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
-    ///   - timeout: in milliseconds, for all operations together. Those that have not started by then are not applied.
+    ///   - timeout: in milliseconds, for all operations together. Operations that have not started by then are not
+    ///     applied.
     package func startBatch(
         _ operations: [Operation], isOrdered: Bool, timeout: Int, as grant: Grant, lease: MemoryLease,
         started: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
     ) throws(ServiceError) {
         try rules.check(batch: operations, timeout: timeout, grant)
-        // The results of writes cannot be rejected afterwards.
+        // Reserve memory for the results first, because the results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
         // If values can be very large, fewer operations are in flight. An unordered batch is treated like separate
         // requests.
@@ -206,7 +207,7 @@ public final class KeyService: Sendable {
         completion: @escaping @Sendable (Outcome) -> Void
     ) throws(ServiceError) {
         try rules.check(transaction: transaction, timeout: timeout, grant)
-        // Without a key there is no partition to submit it to.
+        // Without a key there is no partition to submit the transaction to.
         guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
         var transaction = transaction
         // Only `TransactionRun` knows whether the other nodes can parse a limit.
@@ -219,7 +220,7 @@ public final class KeyService: Sendable {
 
     package enum PrefixAction: Sendable {
         case count, delete
-        /// Counts, but requires the permission to delete.
+        /// Counts the keys, but requires the permission to delete them.
         case dryRun
     }
 
@@ -257,7 +258,7 @@ public final class KeyService: Sendable {
 
     // MARK: Watches
 
-    /// Admits a watch, which counts against the limit until it is released.
+    /// Admits a watch, which counts against the limit on watches until the returned value is released.
     /// - Parameter isStillGranted: checked before each delivery, because the client's token may be revoked.
     package func watch(
         _ request: WatchRequest, as grant: Grant, isStillGranted: @escaping @Sendable () -> Bool

@@ -9,7 +9,7 @@ struct KeyWrite {
     /// Whether the value keeps the previous value's expiry.
     let keepsExpiry: Bool
     let isTraced: Bool
-    /// In milliseconds.
+    /// The timeout in milliseconds.
     let timeout: Int
 
     func run() async -> (result: OperationResult, path: WritePath?) {

@@ -3,8 +3,8 @@ package import KVProtocols
 
 /// One page of keys and groups, collected from one or more of the node's pages.
 package struct Listing: Sendable {
-    /// The maximum number of the node's pages for one listing. A listing with many groups or deleted keys continues at
-    /// `next`.
+    /// The maximum number of pages that one listing requests from the node. A listing with many groups or deleted keys
+    /// continues at `next`.
     private static let maximumRounds = 32
 
     package private(set) var entries: [ListReply.Entry] = []
@@ -89,7 +89,7 @@ package struct Listing: Sendable {
         return nil
     }
 
-    /// The greatest key that starts with `group`, built by padding it with the greatest UTF-8 characters.
+    /// The greatest key that starts with `group`, built by padding `group` with the greatest UTF-8 characters.
     static func last(in group: [UInt8]) -> Key {
         var bytes = group
         while bytes.count < Key.maximumLength {

@@ -3,13 +3,13 @@ package import KVProtocols
 /// A request for one page of keys. `ServiceLimits` has the allowed ranges.
 package struct ListingQuery: Sendable {
     let prefix: [UInt8]
-    /// Keys that are equal up to the first delimiter after the prefix are returned as one group.
+    /// If set, keys that are equal up to the first delimiter after the prefix are returned as one group.
     let delimiter: [UInt8]?
     let limit: Int
     /// `Listing.next` of the previous page.
     let after: Key?
     let values: Bool
-    /// Values are truncated to this many bytes.
+    /// If set, values are truncated to this many bytes.
     let preview: Int?
     /// Whether to read only this node's replicas.
     let isLocal: Bool

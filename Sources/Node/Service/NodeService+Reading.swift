@@ -19,7 +19,8 @@ extension MemoryLease {
     /// Reserves memory for the value of a get, or replaces the result with a rejection.
     func admit(_ result: OperationResult) -> OperationResult {
         guard case .value = result.outcome else { return result }
-        // The other fields are included, so that an admitted value is rarely rejected after it was encoded.
+        // The reservation includes the response's other fields, so that an admitted value is rarely rejected after it
+        // was encoded.
         return add(result.outcome.valueBytes + 256)
             ? result : OperationResult(outcome: .refused(.overloaded), leader: result.leader)
     }

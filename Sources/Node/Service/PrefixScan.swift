@@ -2,7 +2,8 @@ internal import KVNode
 internal import KVOperations
 package import KVProtocols
 
-/// On full disks, a partition may be impossible to list until keys are deleted. A prefix delete then makes two passes.
+/// The pass that a prefix delete is in. On full disks, a partition may be impossible to list until keys are deleted, so
+/// the delete then makes two passes.
 package enum PrefixPass: UInt8, Sendable {
     /// No page has been incomplete.
     case only = 0
@@ -20,7 +21,7 @@ extension ClusterLevel {
 /// The result of one request that counts or deletes the keys with a prefix.
 package struct PrefixProgress: Hashable, Sendable {
     package var count = 0
-    /// All keys up to this one are done; `nil` if none are.
+    /// The key up to which all keys have been processed; `nil` if none have.
     package var after: Key?
     package var pass = PrefixPass.only
     package var isComplete = false
@@ -28,7 +29,7 @@ package struct PrefixProgress: Hashable, Sendable {
 
 /// Counts or deletes the keys with a prefix, page by page, for a fraction of the request's timeout.
 struct PrefixScan: Sendable {
-    /// The position before the first page that was incomplete.
+    /// The position before the first page that was incomplete, and the error for that page.
     private typealias Blockage = (after: Key?, error: ServiceError)
 
     private static let concurrency = 256
@@ -37,7 +38,8 @@ struct PrefixScan: Sendable {
     private let node: any NodeService
     private let prefix: [UInt8]
     private let range: KeyRange
-    /// The running scans share `concurrency`, so that together they leave most of `max_inflight` to other clients.
+    /// The queue of all running scans. They share `concurrency`, so that together they leave most of `max_inflight` to
+    /// other clients.
     private let scans: ReadQueue
     /// No page starts after this time. It is early because clients give up on a read long before its timeout.
     private let lastPage: ContinuousClock.Instant
@@ -57,6 +59,7 @@ struct PrefixScan: Sendable {
         deadline = now + limit
     }
 
+    /// Counts or deletes the keys after `start`.
     /// - Returns: the progress, and the failure if a delete has an unknown outcome or a rejection prevented all
     ///   progress. A rejection after some progress is left for the next request, so that an error never hides completed
     ///   deletes.
@@ -66,8 +69,8 @@ struct PrefixScan: Sendable {
         var blocked: Blockage?
         var (progress, failure) = try await runPasses(from: start, deletes: deletes, blocked: &blocked)
         guard let blocked, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
-        // The next request may reach an older node, which does not support passes. It continues after the last complete
-        // page.
+        // The next request may reach an older node, which does not support passes. That request continues after the
+        // last complete page.
         if progress.pass == .freeing { progress.after = blocked.after }
         progress.pass = .only
         guard progress != start || failure != nil else { throw blocked.error }
@@ -98,7 +101,7 @@ struct PrefixScan: Sendable {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
                 guard case .refused = failure, hasAdvanced else { return (progress, failure) }
-                // Keys whose deletes are waiting for space must not block the deletes that free it.
+                // Keys whose deletes are waiting for space must not block the deletes that free space.
                 guard progress.pass == .freeing, progress.count > before else { break }
             }
             progress.after = page.reach
@@ -122,7 +125,8 @@ struct PrefixScan: Sendable {
             "cannot find all keys with the prefix (unavailable partitions: \(page.incomplete.count)); \(advice)")
     }
 
-    /// Advances the position up to the first key that may remain, and returns the most serious failure.
+    /// Deletes the entries, advances the position up to the first key that may remain, and returns the most serious
+    /// failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
         let concurrency = max(1, Self.concurrency / max(1, scans.running))
         let outcomes = await withTaskGroup(of: (Int, Outcome).self) { group in
@@ -148,8 +152,8 @@ struct PrefixScan: Sendable {
         return failure
     }
 
-    /// The condition excludes from the count a key that another client has deleted. The first attempt requires the
-    /// listed version, so that a delete that takes effect late cannot remove a newer value.
+    /// Deletes one key. The delete is conditional, so that a key that another client has deleted is not counted. The
+    /// first attempt requires the listed version, so that a delete that takes effect late cannot remove a newer value.
     private func delete(_ entry: ListReply.Entry) async -> Outcome {
         var condition = Condition.version([entry.record.version])
         while true {

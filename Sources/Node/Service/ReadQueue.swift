@@ -13,11 +13,11 @@ final class ReadQueue: Sendable {
 
     private struct State {
         var shares: Shares
-        /// Keyed by `Grant.reader`. No list is empty.
+        /// The waiting reads, keyed by `Grant.reader`. No list is empty.
         var waiting: [String?: [Waiter]] = [:]
         var tickets: UInt64 = 0
 
-        /// Gives slots to the waiters that can have one now.
+        /// Assigns slots to the waiters whose share allows it, oldest first, and returns those waiters.
         mutating func admit() -> [Waiter] {
             var admitted: [Waiter] = []
             while let (reader, waiters) = waiting.filter({ shares.admits($0.key) })

@@ -6,11 +6,12 @@ internal import Synchronization
 /// Limits the operations that read-only tokens have in flight through batches. A few connections could otherwise use
 /// up the node's limit.
 final class ReaderBatches: Sendable {
-    /// Call after each operation.
+    /// Releases the batch's share. Call it after each operation.
     typealias Release = @Sendable (_ isLast: Bool) -> Void
 
     private let queue: ReadQueue = ReadQueue(concurrency: 16)
-    /// Short batches are counted by operation, so that a few stalled operations do not occupy a whole batch's slot.
+    /// The operations in flight of short batches. Short batches are counted by operation, so that a few stalled
+    /// operations do not occupy a whole batch's slot.
     private let operations: Mutex<Shares> = Mutex(Shares(limit: 1_024))
 
     /// Calls `start` when the batch may start, usually before this returns.

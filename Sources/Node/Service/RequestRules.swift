@@ -7,7 +7,8 @@ internal import KVSecurity
 final class RequestRules: Sendable {
     /// How far the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockTolerance: UInt64 = 3_600_000
-    /// Backups omit the keys of probes, so no long-lived data may be stored under their prefix. In milliseconds.
+    /// The longest TTL of a probe's key, in milliseconds. Backups omit the keys of probes, so no long-lived data may be
+    /// stored under their prefix.
     private static let longestProbeLife: UInt64 = 200_000
     private static let reservedPrefix = ServiceError(
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
@@ -22,6 +23,7 @@ final class RequestRules: Sendable {
         valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
 
+    /// Checks that the grant allows the access.
     /// - Parameter bytes: a key, or a prefix of keys.
     func authorize(_ bytes: [UInt8], isWrite: Bool = false, _ grant: Grant) throws(ServiceError) {
         do throws(PermissionError) {
@@ -62,7 +64,7 @@ final class RequestRules: Sendable {
         }
     }
 
-    /// Checks both branches, regardless of which one will run.
+    /// Checks a transaction, including both branches, regardless of which one will run.
     func check(transaction: Transaction, timeout: Int, _ grant: Grant) throws(ServiceError) {
         let operations = transaction.then + transaction.otherwise
         for test in transaction.tests { try authorize(test.key.bytes, grant) }

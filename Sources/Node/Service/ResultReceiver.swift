@@ -3,7 +3,7 @@ public import KVNode
 
 /// Receives the result of `KeyService.submit`. Unlike a closure, it needs no allocation of its own.
 public protocol ResultReceiver: Sendable {
-    /// Called once, on any thread, possibly before `submit` returns. Must not block.
+    /// Receives the result. Called once, on any thread, possibly before `submit` returns. Must not block.
     /// - Parameter lease: the memory reserved for a large value. Keep it until the response has been sent.
     func receive(_ result: OperationResult, lease: MemoryLease?)
 }

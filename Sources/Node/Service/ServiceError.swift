@@ -24,7 +24,7 @@ public struct ServiceError: Error, Hashable, Sendable {
     }
 
     package let code: Code
-    /// Can quote keys, which the front end must escape. Never contains a value.
+    /// The human-readable message. It can quote keys, which the front end must escape, and never contains a value.
     package let message: String
 
     init(_ code: Code, _ message: String) {

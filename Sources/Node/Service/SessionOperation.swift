@@ -25,7 +25,8 @@ package enum SessionResult: Sendable {
     /// The put or renewal is durable.
     case held(SessionReceipt)
     case deleted
-    /// Nothing was written. If the client has a renewal with an unknown outcome, this is that renewal's receipt.
+    /// Nothing was written, because the client's receipt is outdated. If the client has a renewal with an unknown
+    /// outcome, the payload is that renewal's receipt.
     case outdated(SessionReceipt)
     /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
     case failed(OperationResult)

@@ -8,7 +8,7 @@ package struct SessionReceipt: Hashable, Sendable, LosslessStringConvertible {
     /// Renewals add multiples of this many milliseconds to the expiry, which makes them recognizable.
     private static let step: UInt64 = 500
 
-    /// In milliseconds since 1970.
+    /// The record's expiry time, in milliseconds since 1970.
     private(set) var expiresAt: UInt64
     private let valueHash: UInt64
 

@@ -5,13 +5,13 @@ internal import KVProtocols
 
 /// Runs the operations of one session request concurrently, each as a read and a compare-and-swap, under one deadline.
 struct SessionRun: Sendable {
-    /// The operations that start together.
+    /// The number of operations that start together.
     private static let window: Int = 128
     /// Another window starts at this interval, so that an unavailable partition cannot hold up the other keys.
     private static let widening: Duration = .milliseconds(50)
 
     let node: any NodeService
-    /// In milliseconds since 1970.
+    /// The expiry time for puts and renewals, in milliseconds since 1970.
     let expiresAt: UInt64
     let deadline: ContinuousClock.Instant
     let lease: MemoryLease
@@ -48,7 +48,7 @@ struct SessionRun: Sendable {
         return timeout
     }
 
-    /// `nil` if the key's version changed between the read and the write.
+    /// Runs the operation once. Returns `nil` if the key's version changed between the read and the write.
     private func attempt(_ operation: SessionOperation) async -> SessionResult? {
         switch operation {
         case .put(let key, let value):

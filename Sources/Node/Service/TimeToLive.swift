@@ -2,7 +2,7 @@ internal import KVSystem
 
 /// Converts between times to live, in seconds, and expiry times, in milliseconds since 1970, by this machine's clock.
 package enum TimeToLive {
-    /// 0 means never.
+    /// The expiry time for a TTL that starts now. Without a TTL it is 0, which means never.
     package static func expiry(_ ttl: Double?) -> UInt64 {
         ttl.map { Clocks.wallMilliseconds() + max(1, UInt64($0 * 1_000)) } ?? 0
     }

@@ -6,8 +6,9 @@ internal import KVProtocols
 /// Submits a transaction so that its response fits the server's response budget.
 ///
 /// A response cannot be rejected once its writes are committed, and reserving the worst case for every transaction
-/// would allow only a few at a time. So a transaction that both reads and writes starts with a small read limit. If the
-/// leader rejects it, which applies nothing, it is resubmitted with a larger limit and reservation.
+/// would allow only a few at a time. So a transaction that both reads and writes starts with a small read limit. If it
+/// exceeds the limit, the leader rejects it without applying anything, and the transaction is resubmitted with a larger
+/// limit and reservation.
 struct TransactionRun: Sendable {
     private static let readLimits: [UInt32] = [8 << 10, 128 << 10, 1 << 20]
 

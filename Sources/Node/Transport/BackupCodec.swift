@@ -31,7 +31,7 @@ extension PeerReader {
         return request
     }
 
-    /// The client verifies the checksums of the records.
+    /// Reads a page of a backup. The records' checksums are not verified here, because the client verifies them.
     mutating func backupReply() throws(PeerCodecError) -> BackupReply {
         guard let state = BackupReply.State(rawValue: try number(UInt8.self)) else { throw .malformed(.message) }
         return BackupReply(state, records: try records(), next: try backupCursor())

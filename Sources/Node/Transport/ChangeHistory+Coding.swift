@@ -19,7 +19,7 @@ extension PeerSink {
 }
 
 extension PeerReader {
-    /// Also returns `nil` if a record is corrupt.
+    /// Reads a change history. Returns `nil` if the sender had none, or if a record is corrupt.
     mutating func history() throws(PeerCodecError) -> ChangeHistory? {
         guard let floor = try optionalVersion() else { return nil }
         var history = ChangeHistory(floor: floor, changes: [], ends: [])

@@ -4,7 +4,7 @@ internal import NIOCore
 ///
 /// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such a
 /// connection the dialing side pings just often enough, and the accepting side only rarely. A failed peer is still
-/// detected within `silence`, on the connection that it dialed.
+/// detected within `silence`, on the connection that the peer dialed.
 struct KeepAlive {
     enum Action { case none, ping, idlePing, largePings, close }
 
@@ -21,13 +21,15 @@ struct KeepAlive {
         var idleAcceptorPing: TimeAmount { silence * 10 }
         var idleSilence: TimeAmount { silence * 20 }
         var largePings: TimeAmount { silence * 30 }
-        /// Longer than `silence`, so that a message on a dead connection always leads to a timeout.
+        /// The time without messages after which the dialing side becomes idle. It is longer than `silence`, so that a
+        /// message on a dead connection always leads to a timeout.
         var dialerIdleAfter: TimeAmount { silence * 2 }
-        /// Longer still, so that pings continue for as long as the dialing side expects them.
+        /// The same time for the accepting side. It is longer still, so that pings continue for as long as the dialing
+        /// side expects them.
         var acceptorIdleAfter: TimeAmount { silence * 3 }
     }
 
-    // Events since the last tick. The clock is read only there, not at every read and write.
+    // Events since the last tick. The clock is read only in `tick`, not at every read and write.
     var hasReceived = false
     var hasSent = false
     var hasCarriedMessages = false
@@ -49,6 +51,7 @@ struct KeepAlive {
         paddedAt = now
     }
 
+    /// Returns the action that is due.
     /// - Parameters:
     ///   - mayIdle: whether all nodes understand idle pings.
     ///   - isIdleRound: true once per `idleDialerPing`. Pings cost less CPU time when they are sent together.
@@ -66,7 +69,7 @@ struct KeepAlive {
         }
         if now - receivedAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
         if isIdle, !isDialer { return !wasIdle || now - sentAt >= intervals.idleAcceptorPing ? .idlePing : .none }
-        // A route can change under an open connection, and small messages would not show its new MTU.
+        // A route can change under an open connection, and small messages would not reveal the route's new MTU.
         if isDialer, mayIdle, isIdleRound, now - paddedAt >= intervals.largePings {
             paddedAt = now
             return .largePings

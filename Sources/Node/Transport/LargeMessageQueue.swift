@@ -2,8 +2,8 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// The messages that are sent in pieces, one message at a time. On a slow link each takes longer than any resend timer,
-/// so duplicates and superseded messages are dropped.
+/// The messages that are sent in pieces, one message at a time. On a slow link each message takes longer than any
+/// resend timer, so duplicates and superseded messages are dropped.
 struct LargeMessageQueue: Sendable {
     /// For how many calls of `tick` a sent message is remembered. A resend that was triggered while the message was in
     /// the network, or was being decoded or stored, arrives within this time.
@@ -12,7 +12,7 @@ struct LargeMessageQueue: Sendable {
     private var waiting: [QueuedMessage] = []
     private var inTransit: QueuedMessage?
     private var sent: [(identity: MessageIdentity, ticksLeft: Int)] = []
-    /// Includes the message in transit.
+    /// The memory use of the queued messages, including the one in transit.
     private(set) var bytes: Int = 0
 
     var count: Int { waiting.count + (inTransit == nil ? 0 : 1) }
@@ -25,7 +25,8 @@ struct LargeMessageQueue: Sendable {
             || sent.contains { $0.identity == identity }
     }
 
-    /// Whether the message refers to a transaction record that is waiting or in transit, and so must not overtake it.
+    /// Whether the message refers to a transaction record that is waiting or in transit, and so must not overtake that
+    /// record.
     func isNeeded(by message: PeerMessage) -> Bool {
         guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
             return false
@@ -37,7 +38,7 @@ struct LargeMessageQueue: Sendable {
         return inTransit.map(listsWrites) == true || waiting.contains(where: listsWrites)
     }
 
-    /// Removes the waiting messages that this one makes unnecessary.
+    /// Removes the waiting messages that the message with this identity supersedes.
     mutating func remove(supersededBy identity: MessageIdentity) {
         waiting.removeAll { queued in
             guard let older = queued.identity, identity.supersedes(older) else { return false }
@@ -51,7 +52,7 @@ struct LargeMessageQueue: Sendable {
         bytes += queued.cost
     }
 
-    /// The next message, unless one is still in transit.
+    /// Starts sending the next message and returns it; `nil` if none is waiting or a message is still in transit.
     mutating func take() -> PeerMessage? {
         guard hasNext else { return nil }
         inTransit = waiting.removeFirst()
@@ -65,7 +66,8 @@ struct LargeMessageQueue: Sendable {
         if let identity = queued.identity { sent.append((identity, Self.rememberedTicks)) }
     }
 
-    /// Lets a message be sent again after a while, because its recipient may have dropped it.
+    /// Ages the list of sent messages, so that a message can be sent again after a while. Its recipient may have
+    /// dropped it.
     mutating func tick() {
         for index in sent.indices { sent[index].ticksLeft -= 1 }
         sent.removeAll { $0.ticksLeft <= 0 }

@@ -43,7 +43,8 @@ struct PeerPiece {
 
 /// A large frame that is sent in parts.
 struct OutgoingLargeFrame {
-    /// Whether the frame must be sent in one piece, as before level 6, so that all other messages wait until it ends.
+    /// Whether the frame must be sent without interruption, as before level 6. All other messages then wait until the
+    /// frame has been sent.
     let isWhole: Bool
     private let total: Int
     private var rest: ByteBuffer
@@ -74,7 +75,7 @@ struct OutgoingLargeFrame {
 struct IncomingLargeFrame {
     private var content = ByteBuffer()
 
-    /// Adds a piece, and returns the whole content if it was the last one.
+    /// Adds a piece, and returns the frame's whole content if that was the last piece.
     mutating func add(_ piece: PeerPiece) throws(PeerCodecError) -> ByteBuffer? {
         var part = piece.part
         guard piece.total < PeerCodec.maximumFrameLength, part.readableBytes > 0, piece.offset == content.readableBytes,

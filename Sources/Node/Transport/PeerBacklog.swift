@@ -25,7 +25,8 @@ struct PeerBacklog: Sendable {
         count += 1
     }
 
-    /// Removes about `limit` bytes from the flow whose turn it is, and at least one message if there is any.
+    /// Removes about `limit` bytes of messages from the next flow. Unless the backlog is empty, it removes at least one
+    /// message.
     mutating func takeTurn(limit: Int) -> [QueuedMessage] {
         guard let flow = turns.popFirst(), var queue = queues.removeValue(forKey: flow) else { return [] }
         var taken: [QueuedMessage] = []

@@ -10,7 +10,7 @@ struct PeerBoots {
     }
 
     private(set) var confirmed: UInt64
-    /// Includes the counters of callers, which are the processes that connect to this node.
+    /// The highest boot counter seen, including those of callers, which are the processes that connect to this node.
     private(set) var highest: UInt64
 
     init(_ boot: UInt64) {
@@ -18,6 +18,7 @@ struct PeerBoots {
         highest = boot
     }
 
+    /// Returns why a caller with this boot counter must be rejected; `nil` if it may connect.
     /// - Parameters:
     ///   - reached: the boot counter on the established connection to the peer's address.
     ///   - isOtherProcess: whether the caller is not the process on that connection. A copy can have the same counter.
@@ -29,8 +30,8 @@ struct PeerBoots {
 
     mutating func accept(caller boot: UInt64) { highest = max(highest, boot) }
 
-    /// Records the process at the peer's address.
-    /// - Returns: `false` if it was rolled back.
+    /// Records the boot counter of the process at the peer's address.
+    /// - Returns: `false` if that process was rolled back.
     mutating func reach(_ boot: UInt64) -> Bool {
         guard boot >= confirmed else { return false }
         self = PeerBoots(boot)

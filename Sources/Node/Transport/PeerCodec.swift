@@ -15,7 +15,8 @@ public enum PeerCodec {
     public static let maximumFrameLength = 80 << 20
     /// The maximum frame length before both sides are identified.
     static let maximumGreetingLength = 4096
-    /// The length at which a frame ends, so that a receiver can process it while the next is in transit.
+    /// The length at which a frame takes no further messages, so that a receiver can process one frame while the next
+    /// is in transit.
     static let targetFrameLength = 256 << 10
     /// The length of the prefix: length and kind.
     package static let prefixLength = 5
@@ -37,7 +38,7 @@ public enum PeerCodec {
         return write(messages, from: &position, to: &buffer).map { (buffer, $0) }
     }
 
-    /// Like `frame`, but replaces the content of a buffer. Returns `measured`.
+    /// Like `frame`, but replaces the content of `buffer`. Returns the sum of the messages' `length`.
     static func write(_ messages: [PeerMessage], from position: inout Int, to buffer: inout ByteBuffer) -> Int? {
         var end = position
         var sizer = PeerSizer()
@@ -68,7 +69,7 @@ public enum PeerCodec {
     }
 
     /// Decodes a frame's content and appends its messages. Returns the number of messages that were skipped because
-    /// their record does not match its checksum. If it throws, nothing is appended.
+    /// their record does not match its checksum. If decoding throws, nothing is appended.
     public static func decode(
         _ content: UnsafeRawBufferPointer, into messages: inout [PeerMessage]
     ) throws(PeerCodecError) -> Int {

@@ -7,16 +7,16 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
         case frame, hello, message, record, operation, condition, outcome, refusal, rejection, replica, flag, version
     }
 
-    /// A part is longer than the rest of the frame.
+    /// A field is longer than the rest of the frame.
     case truncated
     /// The length of a frame is zero or above the limit.
     case frameLength(UInt32)
-    /// A kind that this protocol version does not know.
+    /// A tag that this protocol version does not know.
     case unknownTag(Field, UInt8)
-    /// A part is invalid.
+    /// A field is invalid.
     case malformed(Field)
     case key(KeyError)
-    /// This many bytes follow the last part.
+    /// This many bytes follow the last field.
     case trailingBytes(Int)
     /// The peer uses another version of the protocol.
     case protocolVersion(UInt16)

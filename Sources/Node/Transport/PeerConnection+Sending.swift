@@ -8,12 +8,13 @@ extension PeerConnection {
     struct Sending {
         fileprivate var waiting: [PeerMessage] = []
         fileprivate var position = 0
-        /// The last frame, whose memory is reused for the next one if the channel has sent it.
+        /// The buffer of the last frame. Its memory is reused for the next frame if the channel has finished sending
+        /// it.
         fileprivate var spare = ByteBuffer()
         fileprivate var parcel: OutgoingLargeFrame?
-        /// The number of the parcel's parts that were passed to the channel but not yet accepted by the kernel.
+        /// The number of parts of the large frame that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsent = 0
-        /// Whether `drain` is running. `hasSpace` records whether parts were sent while it ran.
+        /// Whether `drain` is running. `hasSpace` records whether the kernel accepted a part during that run.
         fileprivate var isBusy = false
         fileprivate var hasSpace = false
 
@@ -109,7 +110,8 @@ extension PeerConnection {
         return true
     }
 
-    /// Encodes on another thread, because copying a large value takes so long that peers would consider this node down.
+    /// Encodes a large message on another thread, because copying a large value takes so long that peers would consider
+    /// this node down.
     private func encodeLarge(_ message: PeerMessage) {
         let allocator = channel.allocator
         hub.inBackground {

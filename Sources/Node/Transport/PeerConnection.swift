@@ -25,7 +25,7 @@ final class PeerConnection: ChannelInboundHandler {
     var boot: UInt64 = 0
     var generation: UInt64 = 0
     var isEstablished = false
-    /// Whether later input is ignored.
+    /// Whether the connection is closed. Further input is then ignored.
     private(set) var isClosed = false
     /// The link's queue, once messages may be sent.
     var outbox: PeerOutbox?
@@ -33,11 +33,11 @@ final class PeerConnection: ChannelInboundHandler {
 
     private var unread = ByteBuffer()
     private var received: [PeerMessage] = []
-    /// The most recently delivered messages. Their array is reused for the next ones if the node has released it.
+    /// The most recently delivered messages. The array is reused for the next messages if the node has released it.
     private var delivered: [PeerMessage] = []
     private var assembly = IncomingLargeFrame()
-    /// Fully received large frames that wait to be decoded. There are at most as many as the other side may have in
-    /// transit.
+    /// Fully received large frames that wait to be decoded. Their number is bounded by how many the other side may have
+    /// in transit.
     private var undecoded: [ByteBuffer] = []
     private var isDecoding = false
     var sending = Sending()
@@ -67,13 +67,13 @@ final class PeerConnection: ChannelInboundHandler {
             deliver()
             hub.malformed(self, error)
         }
-        // On a slow network, a single frame can take seconds.
+        // A partly received frame counts as traffic, because on a slow network a single frame can take seconds.
         if role == .accepted, let kind = unread.getInteger(at: unread.readerIndex + 4, as: UInt8.self),
             kind != PeerFrameKind.ping.rawValue
         {
             keepAlive.hasCarriedMessages = true
         }
-        // Nothing is left, so the memory for a large frame is released.
+        // Nothing is left to read, so release the memory that a large frame may have needed.
         if unread.readableBytes == 0 { unread = ByteBuffer() }
     }
 
@@ -88,7 +88,7 @@ final class PeerConnection: ChannelInboundHandler {
         if !isClosed { hub.received(delivered, on: self) }
     }
 
-    /// Reads one frame. Returns `false` if it is incomplete.
+    /// Reads one frame. Returns `false` if the frame is incomplete.
     private func readFrame() throws(PeerCodecError) -> Bool {
         guard let length = unread.getInteger(at: unread.readerIndex, endianness: .little, as: UInt32.self) else {
             return false
@@ -156,8 +156,8 @@ final class PeerConnection: ChannelInboundHandler {
             frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, corrupt: corrupt)
     }
 
-    /// Decodes on another thread, because copying and verifying a large value takes so long that peers would consider
-    /// this node down. Large messages are decoded one at a time, in order of arrival.
+    /// Decodes a large frame on another thread, because copying and verifying a large value takes so long that peers
+    /// would consider this node down. Large messages are decoded one at a time, in order of arrival.
     private func decodeLarge(_ content: ByteBuffer) {
         guard !isDecoding else { return undecoded.append(content) }
         isDecoding = true

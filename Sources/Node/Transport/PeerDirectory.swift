@@ -3,7 +3,7 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Publishes the state of the links to other threads. The event loop writes it.
+/// Publishes the state of the links to other threads. The event loop updates that state.
 final class PeerDirectory: Sendable {
     private let outboxes = Mutex<[NodeID: PeerOutbox]>([:])
     private let reported = Mutex<Set<NodeID>>([])

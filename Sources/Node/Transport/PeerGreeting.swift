@@ -17,8 +17,8 @@ enum PeerFrameKind: UInt8 {
     case piece = 6
 }
 
-/// The handshake message of either side of a connection: its own identity, and the node that it expects at the other
-/// end.
+/// The handshake message of either side of a connection: the sender's identity, and the node that the sender expects at
+/// the other end.
 struct PeerHello: Hashable {
     private static let magic: UInt32 = 0x4C50_564B
     private static let maximumNameLength = 256
@@ -26,8 +26,8 @@ struct PeerHello: Hashable {
     var identity: NodeIdentity
     /// The node that the sender expects at the other end.
     var expectedPeer: NodeID
-    /// Increases with each connection that a process dials, so that the older of two connections has the lower number.
-    /// Its upper half is a random ID of the process. A welcome has only that half.
+    /// A number that increases with each connection that a process dials, so that the older of two connections has the
+    /// lower number. Its upper half is a random ID of the process. A welcome has only that half.
     var generation: UInt64
     /// The level of the sender's cluster map.
     var level = ClusterLevel.oldest
@@ -101,7 +101,7 @@ enum PeerControlFrame {
     }
 
     /// Pings that together exceed a jumbo frame. A path with a wrong MTU carries handshakes and small pings, but stalls
-    /// on these, as it would on the first real value.
+    /// on these pings, as it would on the first real value.
     static let largePings: ByteBuffer = {
         var buffer = ByteBuffer()
         for _ in 0..<3 {

@@ -32,8 +32,9 @@ extension PeerHub {
         }
     }
 
-    /// Connects to the addresses that a name resolved to, or to the last working ones if there are none. DNS may also
-    /// be slow to reflect that a peer has moved, so every second attempt uses the address where the peer was last seen.
+    /// Connects to the addresses that a name resolved to, or to the last working addresses if resolution failed. DNS
+    /// may also be slow to reflect that a peer has moved, so every second attempt uses the address where the peer was
+    /// last seen.
     private func resolved(_ link: PeerLink, _ response: PeerResolver.Resolution) {
         let remembered = remembered(link)
         switch response {
@@ -102,8 +103,8 @@ extension PeerHub {
             link.outgoing = connection
             connection.node = address.node
             connection.keepQueueShort()
-            // The peer may send requests over its own connection before this one is accepted. The replies are then
-            // queued instead of being dropped.
+            // The peer may send requests over its own connection before it accepts this connection. Opening the outbox
+            // now queues the replies instead of dropping them.
             link.outbox.open()
             let hello = PeerHello(
                 identity: identity, expectedPeer: address.node, generation: generation, level: level)

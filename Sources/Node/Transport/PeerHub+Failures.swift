@@ -33,7 +33,8 @@ extension PeerHub {
         link.isLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(failure.cause)"
-        // The address has worked and the machine responds, so the process has exited. The controller reports that.
+        // The address has worked before and the machine responds, so the process has exited. The controller reports
+        // that.
         if link.lastReached != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {

@@ -35,8 +35,8 @@ extension PeerHub {
         if replaced == nil { dial(link) }
     }
 
-    /// A peer with a higher boot counter gets the mark too, because the connection to its previous process may outlast
-    /// its wait for marks.
+    /// Sends the peer its remembered mark if its boot counter is rejected. A peer with a higher boot counter gets the
+    /// mark too, because the connection to its previous process may stay open for longer than the peer waits for marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
@@ -59,7 +59,7 @@ extension PeerHub {
         certificates == nil || link.address.admits(connection.channel.credential())
     }
 
-    /// Handles the welcome from a peer that this node has dialed, and that has accepted it.
+    /// Handles the welcome with which a peer accepts a connection that this node has dialed.
     func welcome(_ hello: PeerHello, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
@@ -152,7 +152,7 @@ extension PeerHub {
             + "rolled back"
     }
 
-    /// The reason to reject the older of two connections from the same process; `nil` if this is not the older one.
+    /// The reason to reject a connection if the same process has already opened a newer one; otherwise `nil`.
     private func staleness(of hello: PeerHello) -> String? {
         guard let incoming = links[hello.identity.node]?.incoming, incoming.boot == hello.identity.boot,
             hello.generation <= incoming.generation

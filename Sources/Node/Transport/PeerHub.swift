@@ -58,7 +58,7 @@ final class PeerHub: @unchecked Sendable {
         names.onResponse = { [weak self] host in self?.resolved(host) }
     }
 
-    /// A node without a node ID or a cluster has no peers.
+    /// Whether this node has a node ID and a cluster. Without both, it has no peers.
     var hasIdentity: Bool { identity.cluster != 0 && identity.node.rawValue != 0 }
 
     // MARK: - Updates from the node
@@ -128,7 +128,8 @@ final class PeerHub: @unchecked Sendable {
         report(link)
     }
 
-    /// A link must not combine connections of two processes, even if both still seem open.
+    /// Closes the link's connections to or from other processes of the peer. A link must not combine connections of two
+    /// processes, even if both still seem open.
     func closeOtherBoots(of link: PeerLink) {
         let boot: UInt64 = link.boots.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
@@ -214,7 +215,7 @@ final class PeerHub: @unchecked Sendable {
         logger.warning(
             "peer connection closed: malformed message",
             metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
-        // A peer with an incompatible version is sent the reason, because only an operator can fix that.
+        // A peer with an incompatible version is sent the reason, because only an operator can fix the mismatch.
         if case .protocolVersion = error {
             let reason = "node \(identity.name) expected a different protocol: \(error)"
             reportRejection(reason)

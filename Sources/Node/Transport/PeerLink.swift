@@ -13,7 +13,7 @@ final class PeerLink {
     /// Whether the link was last reported as up.
     var isReported = false
     var boots: PeerBoots
-    /// See `PeerLinks.remember`.
+    /// The peer's last announced journal mark: see `PeerLinks.remember`.
     var mark: JournalMark?
     /// The generation of the current dial. Connections that result from older dials are closed.
     var dialling: UInt64?
@@ -46,11 +46,13 @@ final class PeerLink {
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)
     }
 
-    /// Whether both directions work, because a request and its reply use different connections.
+    /// Whether both connections are established. Both are needed, because a request and its reply use different
+    /// connections.
     var isUp: Bool { outgoing?.isEstablished == true && incoming != nil }
 
-    /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. `nil`
-    /// without a connection to it, or if it runs release 0.2.0 or older, whose welcome only repeats the hello's number.
+    /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. Returns
+    /// `nil` if there is no connection to that process, or if it runs release 0.2.0 or older, whose welcome only
+    /// repeats the hello's number.
     func isReached(_ generation: UInt64) -> Bool? {
         guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.process(of: outgoing.generation)
         else { return nil }

@@ -20,7 +20,7 @@ struct MessageIdentity: Hashable, Sendable {
     let header: Header
     let subject: Subject
 
-    /// Whether the recipient no longer needs the other message once it gets this one.
+    /// Whether the recipient no longer needs `other` once it gets this message.
     func supersedes(_ other: MessageIdentity) -> Bool {
         guard partition == other.partition else { return false }
         return switch (subject, other.subject) {
@@ -34,7 +34,7 @@ struct MessageIdentity: Hashable, Sendable {
 
 /// The properties of a message that decide where it waits in a `PeerOutbox`.
 extension PeerMessage {
-    /// Messages of one flow keep their order, unless they are large or urgent.
+    /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)
         /// Requests on behalf of clients, their responses, and notices.
@@ -67,11 +67,11 @@ extension PeerMessage {
         }
     }
 
-    /// Whether the message must not overtake other requests or responses, because a `.replica` reply may serve as
-    /// confirmation that they have arrived.
+    /// Whether the message must not overtake other requests or responses. This applies to a `.replica` reply, which may
+    /// serve as confirmation that the earlier messages have arrived.
     var isLast: Bool { if case .reply(_, .replica) = self { true } else { false } }
 
-    /// `nil` for messages whose duplicates are cheap.
+    /// The identity by which duplicates are detected; `nil` for messages whose duplicates are cheap.
     var identity: MessageIdentity? {
         guard case .machine(let partition, let header, let message) = self else { return nil }
         let subject: MessageIdentity.Subject? =
@@ -96,7 +96,7 @@ extension PeerMessage {
 /// A message in a queue.
 struct QueuedMessage: Sendable {
     let message: PeerMessage
-    /// Its memory use in bytes.
+    /// The message's memory use in bytes.
     let cost: Int
     let identity: MessageIdentity?
 }

@@ -8,8 +8,8 @@ public import NIOCore
 /// The links of one node to its peers over TCP.
 ///
 /// Every node dials every peer, and sends messages only over the connections that it dialed. On accepted connections it
-/// only receives. Everything runs on one event loop of the group. `onEvent` is also called there, in order, and must
-/// not block. Messages may be lost whenever a link breaks; those that arrive are in order per link and never
+/// only receives. Everything runs on one event loop of the group. `onEvent` is also called on that loop, in order, and
+/// must not block. Messages may be lost whenever a link breaks; those that arrive are in order per link and never
 /// duplicated.
 ///
 /// `shutdown` must be called before the last reference is released.
@@ -19,7 +19,8 @@ public final class PeerNetwork: PeerTransport {
     private let host: String
     private let port: Int
 
-    /// Does not open any socket yet. No peer is dialed or accepted while `identity` lacks a cluster or a node ID.
+    /// Creates the network without opening any socket. No peer is dialed or accepted while `identity` lacks a cluster
+    /// or a node ID.
     /// - Parameters:
     ///   - listen: the address at which peers reach this node; port 0 lets the system choose.
     ///   - certificates: enables mutual TLS; with `nil`, links are neither encrypted nor authenticated.
@@ -46,7 +47,8 @@ public final class PeerNetwork: PeerTransport {
             names: PeerResolver(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
     }
 
-    /// Listens and begins to dial. Set the peers first, because unknown peers are rejected and have to retry later.
+    /// Starts listening and connecting to the peers. Set the peers first, because unknown peers are rejected and have
+    /// to retry later.
     /// - Returns: the port.
     public func start() async throws(PeerNetworkError) -> Int {
         do {
@@ -69,8 +71,8 @@ public final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Applies a new list of peers: dials new ones, closes the connections of those that are missing or have a
-    /// different incarnation, and redials changed addresses. The list may include the node itself. Returns immediately.
+    /// Applies a new list of peers: dials new peers, disconnects peers that are no longer listed or have a different
+    /// incarnation, and redials changed addresses. The list may include the node itself. Returns immediately.
     public func update(peers: [PeerAddress]) {
         hub.loop.execute { [hub] in hub.setPeers(peers) }
     }
@@ -91,8 +93,9 @@ public final class PeerNetwork: PeerTransport {
 
     public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
 
-    /// Sends messages from any thread. On the event loop, they are written immediately if the link has capacity. From
-    /// another thread, the loop is woken once for all messages that are sent before it runs.
+    /// Sends messages from any thread. If called on the event loop, it writes them immediately if the link has
+    /// capacity. If called from another thread, it wakes the loop once for all messages that are sent before the loop
+    /// runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
         guard let outbox = directory.outbox(of: node) else {
             return directory.count { $0.dropped += UInt64(messages.count) }
@@ -118,7 +121,7 @@ public final class PeerNetwork: PeerTransport {
     public var counters: PeerCounters { directory.counters }
 
     /// Closes everything and returns once nothing is open. Connected peers are reported as disconnected, and no events
-    /// follow. Later calls, including of this method, are harmless and do nothing.
+    /// follow. Later calls of any method, including this one, are harmless and do nothing.
     public func shutdown() async {
         await withCheckedContinuation { continuation in
             hub.loop.flatSubmit { [hub] in hub.shutDown() }.whenComplete { _ in continuation.resume() }

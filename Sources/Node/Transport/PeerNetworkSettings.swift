@@ -2,8 +2,8 @@
 public struct PeerNetworkSettings: Hashable, Sendable {
     /// The time without output after which a side of a connection sends a ping.
     public var ping: Duration = .milliseconds(200)
-    /// The time without input after which a connection is closed. It also applies to a connection on which no hello has
-    /// arrived.
+    /// The time without input after which a connection is closed. It also applies to a connection on which no handshake
+    /// has arrived.
     public var silence: Duration = .milliseconds(1_000)
     /// The initial delay before redialing. It doubles up to `redialMaximum`, and is randomly shortened by up to half.
     public var redialMinimum: Duration = .milliseconds(20)
@@ -16,8 +16,8 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     public var linkTimeout: Duration = .seconds(5)
     /// The limit on the estimated memory, in bytes, of the messages that are queued for one peer.
     public var maximumQueueBytes = 64 << 20
-    /// The queue limit for large messages, whose senders hold the values in memory anyway. A message that exceeds it is
-    /// accepted if the queue is empty.
+    /// The queue limit in bytes for large messages, whose senders hold the values in memory anyway. A message that
+    /// exceeds the limit is accepted if the queue is empty.
     public var maximumLargeQueueBytes = 256 << 20
     /// The maximum number of incoming connections that have not identified themselves. Further ones are closed
     /// immediately.

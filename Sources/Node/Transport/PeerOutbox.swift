@@ -4,13 +4,13 @@ internal import Synchronization
 
 /// The messages that are queued for one peer. Any thread fills the outbox, and the event loop drains it.
 ///
-/// Heartbeats must neither wait behind data nor find the queue full of it, or leaders could not show that they are
-/// alive. So only a little data shares the queue that is sent next with them; the rest waits in a `PeerBacklog` or a
-/// `LargeMessageQueue`. The protocol tolerates messages that arrive out of order.
+/// Heartbeats must neither wait behind data nor be dropped because data fills the queue, or leaders could not show that
+/// they are alive. So the queue that is sent next holds the heartbeats and only a little data. The remaining data waits
+/// in a `PeerBacklog` or a `LargeMessageQueue`. The protocol tolerates messages that arrive out of order.
 final class PeerOutbox: Sendable {
     /// The minimum length of a large message.
     static let largeLength = PeerCodec.targetFrameLength
-    /// The same for responses to a candidate, whose duplicates would saturate a slow link.
+    /// Like `largeLength`, for responses to a candidate, whose duplicates would saturate a slow link.
     private static let largeElectionLength: Int = 16 << 10
     /// How much data may be queued ahead of an urgent message: a tenth of a second at 10 Mbit/s.
     private static let readyBytes: Int = 128 << 10
@@ -24,7 +24,7 @@ final class PeerOutbox: Sendable {
         var backlog = PeerBacklog()
         var large = LargeMessageQueue()
         var isOpen = false
-        /// Whether the loop will check the queue anyway, so that it need not be woken.
+        /// Whether the loop will check the queue anyway, so that the loop need not be woken.
         var isAwake = false
     }
 
@@ -67,8 +67,8 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Returns `false` if the message is dropped for lack of space. A duplicate that is skipped does not count as
-    /// dropped.
+    /// Queues one message. Returns `false` if the message is dropped for lack of space. A duplicate that is skipped
+    /// does not count as dropped.
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
         let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
         if let identity = queued.identity { state.large.remove(supersededBy: identity) }
@@ -121,7 +121,7 @@ final class PeerOutbox: Sendable {
     /// Removes the large message that was taken and has been sent.
     func releaseLarge() { state.locked { $0.large.release() } }
 
-    /// Call about every 50 ms.
+    /// Ages the list of sent large messages. Call it about every 50 ms.
     func tick() { state.locked { $0.large.tick() } }
 
     func open() {

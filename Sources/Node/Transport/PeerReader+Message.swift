@@ -2,7 +2,7 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// The reading side of the layouts in `PeerSink+Message.swift` and `PeerSink+Request.swift`.
+/// Decodes the layouts in `PeerSink+Message.swift` and `PeerSink+Request.swift`.
 extension PeerReader {
     /// The next message; `nil` if it was skipped because its record does not match its checksum and key.
     mutating func message() throws(PeerCodecError) -> PeerMessage? {
@@ -144,7 +144,7 @@ extension PeerReader {
         return first..<end
     }
 
-    /// Reads a transaction record. Returns `nil` if a record in it does not match its checksum.
+    /// Reads a transaction record. Returns `nil` if one of its writes does not match its checksum.
     private mutating func register() throws(PeerCodecError) -> Register? {
         var register = Register(version: try version(), entries: [])
         var isIntact = true

@@ -61,13 +61,15 @@ extension PeerReader {
         }
     }
 
-    /// The records are not verified: without values their checksums can't match.
+    /// Reads a page of a listing. The records are not verified, because their checksums cannot match without the
+    /// values.
     private mutating func list() throws(PeerCodecError) -> PeerReply {
         let reach = try optionalKey()
         let unable = try partitions()
         return .list(try records(), reach: reach, unable: unable)
     }
 
+    /// Reads the reply to a watch poll.
     /// - Parameter hasTransactions: whether each change is followed by its transaction.
     private mutating func changes(hasTransactions: Bool) throws(PeerCodecError) -> PeerReply {
         let reached = try watchedPartitions()
@@ -114,6 +116,7 @@ extension PeerReader {
         }
     }
 
+    /// Reads an operation.
     /// - Parameter isNested: whether the operation is part of a transaction. A nested transaction is rejected, because
     ///   a few bytes could otherwise cause a deep recursion. The same applies to `outcome`.
     private mutating func operation(isNested: Bool = false) throws(PeerCodecError) -> Operation {

@@ -2,16 +2,17 @@ internal import KVProtocols
 internal import KVReplication
 
 /// Reads fields from the untrusted bytes of a peer. Every length is checked against the remaining bytes before anything
-/// is read or allocated, so that no input can crash the process. Valid only as long as the underlying memory.
+/// is read or allocated, so that no input can crash the process. A reader is valid only as long as the underlying
+/// memory is.
 struct PeerReader {
     private var cursor: UnsafeRawPointer?
     private(set) var left: Int
-    /// The previous header in the frame, to which later parts refer.
+    /// The previous partition and header in the frame, to which later messages can refer.
     var context: PeerContext?
     private var lastKey = Key(unchecked: [])
     private var lastVersion = Version.zero
-    /// The number of bytes that keys may still share with earlier ones. It bounds the memory for a frame, because a few
-    /// bytes can encode a long key. Senders count whole keys when they fill a frame.
+    /// The number of bytes that keys may still share with earlier keys. This limit bounds the memory for a frame,
+    /// because a few bytes can encode a long key. Senders count whole keys when they fill a frame.
     private var sharedSpace = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
@@ -147,7 +148,7 @@ struct PeerReader {
         return lastVersion
     }
 
-    /// Reads a record without verifying it, as the reader need not know the key.
+    /// Reads a record without verifying its checksum, because the record's key may not be known here.
     @inline(__always)
     mutating func record() throws(PeerCodecError) -> Record {
         let flags = try number(UInt8.self)

@@ -39,8 +39,8 @@ final class PeerResolver: @unchecked Sendable {
         self.lookUp = lookUp
     }
 
-    /// The cached result for the name. Otherwise starts a lookup, unless one is pending, and returns `nil`;
-    /// `onResponse` is called when it finishes.
+    /// Returns the cached result for the name. If there is none, starts a lookup unless one is pending, and returns
+    /// `nil`; `onResponse` is called when the lookup finishes.
     func resolution(_ host: String) -> Resolution? {
         if let known = responses[host] {
             if known.until > .now() { return known.response }
@@ -116,7 +116,7 @@ final class PeerResolver: @unchecked Sendable {
     }
 }
 
-/// Known addresses in the form that SwiftNIO expects.
+/// A SwiftNIO `Resolver` that returns addresses which are already known.
 struct FoundAddresses: Resolver {
     let loop: any EventLoop
     let addresses: [SocketAddress]

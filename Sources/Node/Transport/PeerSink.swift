@@ -4,7 +4,7 @@ internal import KVReplication
 /// The encoder's output. The layout is defined once, generically: one pass counts the bytes, and the next writes them.
 /// Both passes are specialized, so that neither costs a call per field.
 protocol PeerSink {
-    /// Writes the beginning of a machine's message.
+    /// Writes the beginning of a replication message: its tag, partition and header.
     mutating func start(_ tag: PeerTag, _ context: PeerContext)
     mutating func put<Number: FixedWidthInteger>(_ number: Number)
     mutating func put(_ bytes: [UInt8])
@@ -14,7 +14,7 @@ protocol PeerSink {
     mutating func put(_ header: RecordHeader)
 }
 
-/// The partition and the ballot of a machine's message.
+/// The partition and the header of a replication message.
 struct PeerContext: Hashable {
     /// The length in a frame, in bytes.
     static let length = 30
@@ -39,11 +39,11 @@ struct PeerSizer: PeerSink {
     @inline(__always)
     mutating func put(_ key: Key) { count += 4 + key.bytes.count }
 
-    /// Tag, ballot, and ten bytes for the longest varint.
+    /// Counts the tag, the ballot, and ten bytes for the longest varint.
     @inline(__always)
     mutating func put(_ version: Version?) { count += version == nil ? 1 : 23 }
 
-    /// Tag, checksum, version, expiry, length.
+    /// Counts the tag, checksum, version, expiry and length.
     @inline(__always)
     mutating func put(_ header: RecordHeader) { count += 1 + 4 + 23 + 8 + 5 }
 }
@@ -52,7 +52,7 @@ struct PeerSizer: PeerSink {
 /// before anything is overwritten.
 ///
 /// Data that is already in the frame is not repeated: a message's partition and header, a key's prefix, and a version's
-/// ballot. Machines send many keys of one partition in a row, with consecutive versions.
+/// ballot. State machines send many keys of one partition in a row, with consecutive versions.
 struct PeerWriter: PeerSink {
     private let bytes: UnsafeMutableRawBufferPointer
     private(set) var count = 0

@@ -54,7 +54,7 @@ enum PeerTag: UInt8 {
     case replyChanges = 71
     // Level 6.
     case requestDetour = 72
-    // Level 7: the transaction of each change follows it.
+    // Level 7: each change is followed by its transaction.
     case replyChangesTogether = 73
     // Level 8.
     case requestBackup = 74
@@ -69,7 +69,7 @@ enum PeerTag: UInt8 {
     case journalRemembered = 87
     case journalReached = 88
 
-    /// Added to the tag of a message whose partition and header equal those of the previous one in the frame.
+    /// A flag in the tag of a message whose partition and header equal those of the previous message in the frame.
     static let isRepeated: UInt8 = 0x80
 }
 

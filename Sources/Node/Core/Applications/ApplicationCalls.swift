@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// Carries application requests to the leaders of their partitions. It makes one attempt, because only the application
-/// knows whether a request can be repeated.
+/// Sends application requests to the leaders of their partitions. Each request gets one attempt, because only the
+/// application knows whether a request can be repeated.
 final class ApplicationCalls {
     private struct Call {
         let partition: PartitionID
@@ -16,10 +16,11 @@ final class ApplicationCalls {
         var supersededAt: UInt64?
     }
 
-    /// How many milliseconds a node that can reach the leader is used as a relay.
+    /// How many milliseconds this node keeps relaying through a peer that can reach the leader.
     private static let relayMilliseconds: UInt64 = 1_000
     private static let relayedTimeout: UInt64 = 30_000
-    /// The announcement of a leadership transfer can overtake the previous leader's last responses.
+    /// How long a call still waits after this node learns of another leader. The announcement of a leadership transfer
+    /// can overtake the previous leader's last responses.
     private static let lastResponseMilliseconds: UInt64 = 50
 
     private let context: CoreContext
@@ -42,6 +43,7 @@ final class ApplicationCalls {
         self.applications = applications
     }
 
+    /// Sends a request to the application of the partition's leader.
     /// - Parameter onLeaderLoss: called before `completion` if the leader failed or was deposed without responding.
     func call(
         _ partition: PartitionID, _ request: [UInt8], timeout: UInt64, completion: @escaping (ApplicationReply) -> Void,
@@ -64,7 +66,8 @@ final class ApplicationCalls {
                 completion: completion, onLeaderLoss: onLeaderLoss))
     }
 
-    /// - Parameter mayRelay: whether the sender has no link to the leader.
+    /// Handles an application request from a peer.
+    /// - Parameter mayRelay: whether this node may forward the request, because the sender has no link to the leader.
     func serve(_ request: [UInt8], in partition: PartitionID, mayRelay: Bool, id: UInt64, from node: NodeID) {
         let reply: (ApplicationReply) -> Void = { [peers] in peers.post(.reply(id: id, PeerReply($0)), to: node) }
         guard Int(partition.rawValue) < context.settings.partitions else { return reply(.refused(.failed)) }
@@ -78,7 +81,7 @@ final class ApplicationCalls {
         send(request, Call(partition: partition, node: leader, isRelayed: false, deadline: deadline, completion: reply))
     }
 
-    /// Returns `false` if the reply belongs to another request.
+    /// Completes the call that the reply belongs to. Returns `false` if the reply is not for an application call.
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) -> Bool {
         guard !calls.isEmpty, calls[id]?.node == node, let call = calls.removeValue(forKey: id) else { return false }
         switch reply {
@@ -97,7 +100,8 @@ final class ApplicationCalls {
         return true
     }
 
-    /// A paused leader does not respond, so calls also end when another leader is known.
+    /// Abandons calls that are past their deadline. A paused leader does not respond, so a call is also abandoned when
+    /// another leader is known.
     func expireOverdue() {
         relays = relays.filter { context.now < $0.value.until }
         abandon(isLeaderLost: false) { context.now >= $0.deadline }

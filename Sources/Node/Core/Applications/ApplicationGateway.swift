@@ -8,8 +8,9 @@ package protocol ApplicationGateway: Sendable {
     /// The cluster level, as far as this node knows.
     var level: Int { get }
 
-    /// Makes one attempt at the leader of the key's partition. `completion` is called once, on any thread, perhaps
-    /// before this returns, and must not block. `onLeaderLoss` precedes it if the leader failed without responding.
+    /// Sends the request once to the leader of the key's partition. `completion` is called once, on any thread, perhaps
+    /// before this method returns, and must not block. If the leader failed without responding, `onLeaderLoss` is
+    /// called before `completion`.
     func call(
         at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
         completion: @escaping @Sendable (ApplicationReply) -> Void)
@@ -17,19 +18,20 @@ package protocol ApplicationGateway: Sendable {
     /// Adds a front end's requests to the traffic that the console shows.
     func count(_ traffic: Traffic)
 
-    /// Reports, for the cluster's status, that a client's request has failed after this long without a response.
+    /// Records, for the cluster's status, that a client's request has failed after `duration` without a response.
     func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64)
 
     /// The partition's number of replicas and write quorum; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
-    /// Reports, on any thread, whether the cluster map, or the links to too many replicas of the key's partition, have
-    /// been missing for longer than a node takes to start.
+    /// Checks whether this node is cut off: it has lacked the cluster map, or the links to too many replicas of the
+    /// key's partition, for longer than a node takes to start. `completion` may run on any thread.
     func checkLinks(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 
 extension Node: ApplicationGateway {
-    /// A node that has no cluster map after this long is waiting for an operator or for other nodes.
+    /// The time allowed for joining the cluster. A node that still has no cluster map after this long is waiting for an
+    /// operator or for other nodes.
     private static let joinMilliseconds: UInt64 = 10_000
 
     package func call(

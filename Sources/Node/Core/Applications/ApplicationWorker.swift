@@ -37,7 +37,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         try WorkerThread.detach("kv-application") { [self] in serve() }
     }
 
-    /// Returns a function that makes the job's further reads throw.
+    /// Queues a job. Returns a function that cancels the job, which makes its further reads throw.
     func run(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
         let id = state.update { state in
             state.lastID += 1
@@ -48,7 +48,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         return { [state] in state.update { if $0.isCancelled[id] != nil { $0.isCancelled[id] = true } } }
     }
 
-    /// The thread exits after it has run the queued jobs.
+    /// Makes the thread exit after it has run the queued jobs.
     func stop() { state.update { $0.isStopped = true } }
 
     private func serve() {

@@ -8,10 +8,11 @@ final class Applications {
     private let operations: OperationRunner
     private let reads: LocalReads
     private let mailbox: ApplicationWorker.Mailbox?
-    /// Few partitions have an application, so a linear search is fast.
+    /// The running applications. Few partitions have an application, so a linear search is fast.
     private var running: [(host: LeadershipHost, application: any PartitionApplication)] = []
 
-    /// - Parameter mailbox: reaches the core from worker threads. Without it, offloaded work runs inline.
+    /// - Parameter mailbox: lets worker threads run closures on the core. Without a mailbox, offloaded work runs
+    ///   inline.
     init(
         context: CoreContext, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
         mailbox: ApplicationWorker.Mailbox?
@@ -31,7 +32,8 @@ final class Applications {
     func receive(
         _ request: [UInt8], in partition: PartitionID, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void
     ) {
-        // An application would hold the request until a quorum returns, and its caller would not know the outcome.
+        // Without a quorum, an application would hold the request until one returns, and the caller would not know the
+        // outcome.
         guard replicas[partition]?.machine.isStranded != true else { return reply(.refused(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)

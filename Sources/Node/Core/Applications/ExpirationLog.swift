@@ -1,8 +1,8 @@
 import KVProtocols
 import KVReplication
 
-/// Keeps the expirations of keys with a leading hash tag until an application takes them, because the application may
-/// start shortly after its leadership begins. Times are monotonic milliseconds.
+/// Buffers the expirations of keys with a leading hash tag until an application takes them, because the application may
+/// start shortly after this node becomes the leader. Times are monotonic milliseconds.
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 

@@ -1,9 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// The key prefixes whose expiry an application has delayed, so that keys which it has read do not expire before its
-/// transaction compares them. To the protocol this is a slow clock, which is safe: a key that was reported as expired
-/// has a tombstone. Times are in milliseconds since 1970.
+/// The key prefixes whose expiry an application has delayed, so that the keys it has read do not expire before its
+/// transaction compares them. For the replication protocol this is equivalent to a slow clock, which is safe: a key
+/// that was reported as expired has a tombstone. Times are in milliseconds since 1970.
 struct ExpiryHolds {
     static let maximumMilliseconds: UInt64 = 5_000
 

@@ -3,7 +3,7 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Gives an application access to its partition while this node leads it under one ballot.
+/// Gives an application access to its partition while this node is the partition's leader under one ballot.
 final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
     /// How many milliseconds an application can delay a leadership transfer, during which clients wait.
@@ -22,7 +22,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     private var closingSince: UInt64?
     private var isDelayingHandOver = false
     private var isWorkerFailureLogged = false
-    /// Tests replace this with a factory that fails.
+    /// Creates the worker thread. Tests replace this with a factory that fails.
     var makeWorker: (PartitionID, NodeClock, @escaping ApplicationWorker.Mailbox) throws -> ApplicationWorker = {
         try ApplicationWorker($0, clock: $1, mailbox: $2)
     }
@@ -46,15 +46,15 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func delayHandOver(_ isWanted: Bool) {
         guard isWanted || isDelayingHandOver, isCurrent, let replica = replicas[partition] else { return }
-        // The machine would also reject the queued operations, but only after a prefetch, which would delay the
-        // transfer.
+        // The state machine would also reject the queued operations, but only after a prefetch, which would delay the
+        // leadership transfer.
         if isClosing { operations.rejectQueued(ofApplicationIn: partition) }
         closingSince = isClosing ? closingSince ?? now : nil
         let delays = isWanted && now < (closingSince ?? now) + Self.longestDelay
         guard exchange(&isDelayingHandOver, with: delays) != delays else { return }
         replica.delayClosing(delays)
         guard !delays, closingSince.take() != nil else { return }
-        // The application may be busy again by the next regular tick.
+        // Tick now, because the application may be busy again by the next regular tick.
         replicas.step(partition, .tick)
         hasNews = true
     }
@@ -88,8 +88,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
             })
     }
 
-    /// A large transaction gets a longer timeout. Otherwise it would be retried while a slow link was still carrying
-    /// it.
+    /// The operation's timeout in milliseconds. A large transaction gets a longer one, because it would otherwise be
+    /// retried while a slow link was still carrying it.
     static func timeout(of operation: Operation) -> UInt64 {
         var bytes = 0
         if case .transaction(let transaction) = operation {
@@ -109,7 +109,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func directlyFollows(_ end: LeadershipEnd) -> Bool? {
         guard isCurrent, let replica = replicas[partition] else { return false }
-        // The log may have dropped older expirations before the application took them.
+        // The expiration log may have dropped older expirations before the application took them.
         return replica.machine.directlyFollows(end, since: now - min(now, ExpirationLog.retention - 1))
     }
 

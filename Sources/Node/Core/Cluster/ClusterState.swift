@@ -39,7 +39,8 @@ final class ClusterState {
     private(set) var identity: NodeIdentity
     private(set) var map: ClusterMap?
     private var mapPosition: UInt64 = 0
-    /// Memberships, maps and identities of a lower epoch are rejected: rule 11 of docs/maintainers/protocol.md.
+    /// The recovery fence: memberships, maps and identities of a lower epoch are rejected (rule 11 of
+    /// docs/maintainers/protocol.md).
     private(set) var fence: UInt64
     private var fencePosition: UInt64 = 0
     private(set) var controllerRefusal: String?
@@ -85,7 +86,7 @@ final class ClusterState {
         context.save(service, as: Self.serviceName)
     }
 
-    /// Stores the first report that a recovery has dropped this node. Returns whether it is new.
+    /// Stores the first report that a recovery has dropped this node. Returns whether the report is new.
     func noteDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
         guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
@@ -97,7 +98,7 @@ final class ClusterState {
         return true
     }
 
-    /// Returns whether the map replaced the current one.
+    /// Stores the map if it is valid and newer than the current one. Returns whether the map was adopted.
     func adopt(_ map: ClusterMap) -> Bool {
         guard map.cluster == identity.cluster, map.partitions.count == context.settings.partitions else {
             context.logger.error("ignored a cluster map with a different cluster ID or partition count")
@@ -128,7 +129,7 @@ final class ClusterState {
         }
     }
 
-    /// Returns whether the fence was raised.
+    /// Raises the fence to `epoch` and stores it. Returns `false` if the fence is already at least that high.
     func raiseFence(to epoch: UInt64) -> Bool {
         guard epoch > fence else { return false }
         context.storage.saveNode(Self.fenceName, Array(String(epoch).utf8))
@@ -137,7 +138,8 @@ final class ClusterState {
         return true
     }
 
-    /// Whether the data directory may store formats of this level. Once it may, older releases reject the directory.
+    /// Raises the data directory's level if needed, and returns whether the directory may now store this level's
+    /// formats. After the level is raised, older releases reject the directory.
     func mayStore(level: Int) -> Bool {
         guard level > context.storage.level else { return true }
         do {
@@ -150,8 +152,8 @@ final class ClusterState {
         }
     }
 
-    /// A directory that was restored from a copy continues under a new incarnation, which the recovery's map specifies.
-    /// If the original machine comes back, it is not mistaken for this node.
+    /// Adopts the incarnation that a recovery's map assigns to this node. A data directory that was restored from a
+    /// copy gets a new incarnation, so that the original machine is not mistaken for this node if it comes back.
     private func takeIncarnation(from map: ClusterMap) {
         guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
         else { return }

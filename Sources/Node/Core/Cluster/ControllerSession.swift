@@ -3,8 +3,8 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// The state of a node's relationship with its controller: whether it trusts the controller, and which reports it must
-/// send in addition to statistics. Heartbeats update it, and the node's status reads it.
+/// The state of a node's relationship with its controller: whether the node trusts the controller, and which reports
+/// the node must send in addition to statistics. Heartbeats update this state, and the node's status reads it.
 final class ControllerSession: Sendable {
     private struct State {
         var trust = ControllerTrust()
@@ -42,7 +42,8 @@ final class ControllerSession: Sendable {
     var rejoinReason: String? { state.locked { $0.rejoinReason } }
 
     /// Decides whether to trust a reply.
-    /// - Returns: whether the reply is trusted, and the objection to it if that has changed.
+    /// - Returns: whether the reply is trusted and, if the reason for distrusting the controller has changed, the new
+    ///   reason.
     func evaluate(
         _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
     ) -> (isTrusted: Bool, news: String?) {
@@ -65,9 +66,10 @@ final class ControllerSession: Sendable {
     func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.shown(durable) } }
     func welcomed() { state.locked { $0.position.welcomed() } }
 
-    /// When this is not `nil`, the next heartbeat carries this node's holdings.
+    /// The controller that must be sent this node's holdings. When this is not `nil`, the next heartbeat carries them.
     var holdingsRecipient: UInt64? { state.locked { $0.holdingsRecipient } }
 
+    /// Makes the next heartbeat carry this node's holdings.
     /// - Parameter controller: the controller to send the holdings to once, unsolicited; 0 if the controller requested
     ///   them.
     func scheduleHoldings(to controller: UInt64 = 0) {
@@ -96,8 +98,8 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// The directories with this node's earlier data, which were moved aside when it restarted as a new member; `nil`
-    /// once an operator has removed them all. Reads the disk at most every 10 seconds.
+    /// The directories with this node's earlier data, which were moved aside when the node restarted as a new member;
+    /// `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
     func setAside(now: UInt64) -> [String]? {
         let known = state.locked { state -> [String]? in
             if state.aside != nil, now < state.asideSeen + Self.asideMilliseconds { return state.aside }
@@ -111,7 +113,8 @@ final class ControllerSession: Sendable {
         return found.isEmpty ? nil : found
     }
 
-    /// Whether the next report of client traffic to the controller is due. It is sent every 5 seconds.
+    /// Returns whether the next report of client traffic to the controller is due, and if so restarts the 5-second
+    /// interval.
     func isTrafficDue(now: UInt64) -> Bool {
         state.locked { state in
             guard now >= state.trafficAt + Self.trafficMilliseconds else { return false }

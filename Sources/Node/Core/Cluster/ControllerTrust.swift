@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Decides whether a node trusts a controller. The controller must belong to the node's cluster, be the only one that
-/// responds, and have a map that is not older than the node's.
+/// Decides whether a node trusts a controller. The controller must belong to the node's cluster, be the only controller
+/// that responds, and have a map that is not older than the node's.
 ///
-/// A controller that lost its data directory, or runs on an old copy of it, has outdated state. The node's own state
-/// then takes precedence.
+/// A controller that lost its data directory, or runs on an old copy of that directory, has outdated state. The node's
+/// own state then takes precedence.
 struct ControllerTrust: Sendable {
     /// Why a reply is ignored.
     enum Objection: Hashable, Sendable {
@@ -22,9 +22,9 @@ struct ControllerTrust: Sendable {
     private(set) var isContested = false
     private var elected: (ballot: Ballot, at: UInt64)?
 
-    /// Returns whether an embedded controller is the newest one. Elections order embedded controllers, so alternating
-    /// responses are not a conflict. Ballots are forgotten after a silence, because restoring the voters from copies
-    /// lowers their ballots.
+    /// Records the ballot of an embedded controller, and returns whether that controller is the newest one. Elections
+    /// order embedded controllers, so alternating responses are not a conflict. The newest ballot is forgotten after
+    /// `silenceMilliseconds`, because restoring the voters from copies lowers their ballots.
     mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
         if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
         (elected, heard, isContested) = ((ballot, now), [], false)
@@ -44,10 +44,10 @@ struct ControllerTrust: Sendable {
         if heard.count > Self.maximumNumbers { heard.removeFirst() }
     }
 
-    /// Why this reply is ignored; `nil` if it is trusted.
+    /// Returns why this reply is ignored; `nil` if it is trusted.
     /// - Parameters:
-    ///   - cluster: the node's cluster; 0 while it belongs to none, or holds no cluster's data.
-    ///   - epoch: a map older than this is rejected.
+    ///   - cluster: the node's cluster; 0 while the node belongs to no cluster, or holds no cluster's data.
+    ///   - epoch: the lowest acceptable map epoch.
     func objection(to reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> Objection? {
         if isContested { return .contested }
         guard cluster != 0 else { return nil }

@@ -18,7 +18,9 @@ final class CopyGuard: Sendable {
     func confirm() { state.locked { $0.isConfirmed = true } }
     func rejectAsCopy() { state.locked { $0.isCopy = true } }
 
-    /// - Parameter hasLink: a link includes a connection from the peer to the node's address, which no copy receives.
+    /// Marks the heartbeat if this process is unconfirmed or is a copy.
+    /// - Parameter hasLink: whether a link to any peer is up. This confirms the process, because a link includes a
+    ///   connection from the peer to the node's address, which a copy never receives.
     func describe(in heartbeat: inout Heartbeat, hasLink: Bool) {
         if hasLink { confirm() }
         let current: State = state.locked { $0 }
@@ -26,8 +28,9 @@ final class CopyGuard: Sendable {
         if current.isCopy { heartbeat.isCopy = true }
     }
 
-    /// Call after each heartbeat. Without a controller the links resume, because electing one may need them.
-    /// - Parameter reply: `nil` if there was none.
+    /// Suspends or resumes the peer links; call it after each heartbeat. Without a controller the links resume, because
+    /// electing a controller may need them.
+    /// - Parameter reply: `nil` if the heartbeat got no reply.
     /// - Returns: the identity to present to peers, if it changes. An identity without a cluster gets no links.
     func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
         // A relayed map does not show whether there is a controller.

@@ -29,14 +29,14 @@ struct HeartbeatExchange: Sendable {
     let logger: Logger
     let copies = CopyGuard()
 
-    /// The controller may request more frequent heartbeats, at most one every 50 ms. It cannot request less frequent
-    /// ones, because it relies on them to detect failed nodes.
+    /// The time until the next heartbeat. The controller may request more frequent heartbeats, at most one every 50 ms.
+    /// It cannot request less frequent ones, because it relies on them to detect failed nodes.
     static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
         guard let wanted else { return usual }
         return min(usual, UInt64(max(50, wanted)))
     }
 
-    /// The caller adds the state of the links, and the holdings if they are due.
+    /// Builds a heartbeat. The caller adds the state of the links, and the holdings if they are due.
     func heartbeat(from report: CoreReport) -> Heartbeat {
         let (identity, now) = (report.identity, clock.monotonicMilliseconds())
         var heartbeat = Heartbeat(
@@ -78,14 +78,15 @@ struct HeartbeatExchange: Sendable {
         return heartbeat
     }
 
-    /// Call within a turn of the core.
+    /// Applies the controller's reply to the core. Call it within a turn of the core.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
         if copies.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
         // A removed node can run a recovery of its own, which must not stop the cluster.
         if reply.isDropped == true, let host = reply.ballot?.node, cluster.map?.node(host) == nil { return .ignored }
-        // A separate controller that still responds is running on a copy of its directory from before it was retired.
+        // If the controller is embedded, a separate controller that still responds is running on a copy of its
+        // directory from before it was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
         if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
         core.peers.silent = reply.silent ?? []
@@ -130,7 +131,8 @@ struct HeartbeatExchange: Sendable {
             return .wait(reply.nextMilliseconds)
         case .newIdentity:
             guard !Self.holdsRecords(core) else {
-                // This may be the last intact replica, so the node restarts in an empty directory next to it.
+                // This data may be the last intact replica, so the node restarts in an empty directory next to the old
+                // data.
                 session.requireRejoin(because: reply.reason)
                 return .replaced
             }
@@ -138,7 +140,7 @@ struct HeartbeatExchange: Sendable {
             var identity = cluster.identity
             (identity.cluster, identity.node) = (reply.cluster, reply.node)
             core.adopt(identity)
-            // The next welcome may depend on this node's vote for a controller.
+            // This node may have to vote in a controller's election before any controller can welcome it.
             if reply.ballot != nil { cluster.note(refusal: nil) }
             return .newIdentity(identity)
         }
@@ -150,7 +152,7 @@ struct HeartbeatExchange: Sendable {
         guard map.epoch >= core.cluster.fence else { return nil }
         core.system.prepare(for: map)
         if core.cluster.adopt(map) {
-            // A recovery has already vetted this node, and no controller can welcome it before it votes.
+            // A recovery has already vetted this node, and no controller can welcome the node until it has voted.
             if map.system != nil, map.epoch == core.cluster.fence { core.cluster.note(refusal: nil) }
             core.replicas.install(map)
             core.system.install(map)
@@ -158,7 +160,8 @@ struct HeartbeatExchange: Sendable {
         return core.cluster.identity
     }
 
-    /// A node with neither a map nor a record trusts any controller.
+    /// Whether the node trusts the controller that sent `reply`. A node with neither a map nor a record trusts any
+    /// controller.
     private func trusts(_ reply: HeartbeatReply, _ core: NodeCore) -> Bool {
         let cluster = core.cluster
         let isFree = reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
@@ -169,7 +172,7 @@ struct HeartbeatExchange: Sendable {
         return isTrusted
     }
 
-    /// Tombstones count as records. O(partitions).
+    /// Whether the node stores any record, including tombstones. O(partitions).
     private static func holdsRecords(_ core: NodeCore) -> Bool {
         core.replicas.partitions.contains { core.context.storage.digest(of: $0) != PartitionDigest() }
     }

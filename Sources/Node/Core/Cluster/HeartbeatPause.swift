@@ -1,8 +1,8 @@
 import KVSystem
 import Synchronization
 
-/// The pause between two heartbeats. It ends early on an event that the controller is waiting for, such as a step in a
-/// partition move.
+/// Times the wait between two heartbeats. The wait ends early on an event that the controller is waiting for, such as a
+/// step in a partition move.
 final class HeartbeatPause: Sendable {
     private struct State {
         var sleeper: Task<Void, Never>?
@@ -14,7 +14,7 @@ final class HeartbeatPause: Sendable {
 
     private let state = Mutex(State())
 
-    /// Ends the current pause, or the next one. Thread-safe; repeated calls are cheap.
+    /// Cuts the current wait short, or the next wait if none is in progress. Thread-safe; repeated calls are cheap.
     func hurry() {
         state.locked { state in
             state.isHurried = true

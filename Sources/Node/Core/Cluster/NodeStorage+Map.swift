@@ -3,8 +3,8 @@ import KVProtocols
 import KVStorage
 
 /// Stores the cluster map in the node's metadata. A metadata value is limited to 1 MiB, and a map of 16,384 partitions
-/// is larger, so it is stored in parts. There are two sets of parts, and a head that names the current set. The head is
-/// written last, so a crash during a write leaves the previous map intact.
+/// is larger, so the map is stored in parts. There are two sets of parts, and a head that names the current set. The
+/// head is written last, so a crash during a write leaves the previous map intact.
 extension NodeStorage {
     private struct Head: Codable {
         var set: Int

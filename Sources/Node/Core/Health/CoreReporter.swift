@@ -3,7 +3,7 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Summarizes the core's parts for heartbeats, health and metrics. Each summary is O(partitions).
+/// Summarizes the state of the core's components for heartbeats, health and metrics. Each summary is O(partitions).
 struct CoreReporter {
     private var statisticsFailure: StorageError?
 
@@ -14,7 +14,8 @@ struct CoreReporter {
         core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
-        // During an outage, a leader also fetches unreadable records from its peers. These do not count as corrupt.
+        // During an outage, a leader also fetches unreadable records from its peers. Those records do not count as
+        // corrupt.
         let corrupt: Int = all.reduce(0) {
             $0 + max($1.store.corrupt.keys.count, outage == nil ? $1.machine.corruptCount : 0)
         }

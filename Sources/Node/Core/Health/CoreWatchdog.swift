@@ -3,7 +3,7 @@ import KVSystem
 import Synchronization
 
 /// Reports on behalf of a core that does not respond. Backend reads can run on the core's event loop, so a hung read
-/// blocks the code that would otherwise report it.
+/// blocks the code that would otherwise report the hang.
 final class CoreWatchdog: Sendable {
     private struct State {
         var last: CoreReport?
@@ -11,12 +11,13 @@ final class CoreWatchdog: Sendable {
     }
 
     private static let interval = Duration.milliseconds(500)
-    /// Intervals are counted rather than timed, so that a paused process is not mistaken for a blocked core.
+    /// How many intervals the core may take before it counts as blocked. Intervals are counted rather than timed, so
+    /// that a paused process is not mistaken for a blocked core.
     private static let toleratedIntervals = 10
 
     private let state = Mutex(State())
 
-    /// The core's last report with the duration of the blockage; `nil` while the core responds.
+    /// The core's last report, updated with how long the core has been blocked; `nil` while the core responds.
     var blockedReport: CoreReport? {
         state.locked { state in
             guard let since = state.blockedSince, var report = state.last else { return nil }
@@ -28,7 +29,8 @@ final class CoreWatchdog: Sendable {
 
     func remember(_ report: CoreReport) { state.locked { $0.last = report } }
 
-    /// Runs `body` on the core, and calls `whileBlocked` twice a second once that is overdue. One caller at a time.
+    /// Runs `body` on the core. Once the result is overdue, calls `whileBlocked` twice a second. Supports one caller at
+    /// a time.
     func perform<Value: Sendable>(
         on core: CoreLoop, logger: Logger, _ body: @escaping @Sendable (NodeCore) -> Value,
         whileBlocked: @escaping @Sendable (CoreReport) async -> Void

@@ -4,7 +4,7 @@ import Logging
 
 /// Detects stalls of the node's disk, and logs when its storage degrades or recovers.
 final class DiskMonitor {
-    /// A reserve may be missing for this many milliseconds, after a start for example, before that is logged.
+    /// How long a disk space reserve may be missing, for example after a start, before a warning is logged.
     private static let reserveGraceMilliseconds: UInt64 = 30_000
 
     private let context: CoreContext
@@ -38,7 +38,8 @@ final class DiskMonitor {
             """, metadata: ["missing_bytes": "\(missingBytes)"])
     }
 
-    /// The storage retries several times a second, so only the first error of each degraded period is logged.
+    /// Logs the first error of each degraded period. Later errors are not logged, because the storage retries several
+    /// times a second.
     func noteDegraded(_ error: StorageError) {
         if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
         isDegradationLogged = true

@@ -6,7 +6,7 @@ import Synchronization
 
 /// Detects a hung disk on a node that receives no writes, by syncing every few seconds while the journal is idle.
 ///
-/// It bypasses the journal, because journal entries need free space and trigger backend flushes.
+/// The probe bypasses the journal, because journal entries need free space and trigger backend flushes.
 final class DiskProbe: Sendable {
     private struct State {
         var durable: UInt64 = 0
@@ -18,10 +18,11 @@ final class DiskProbe: Sendable {
     }
 
     static let intervalMilliseconds: UInt64 = 3_000
-    /// A longer gap between ticks means that the process was paused, which is not the disk's fault.
+    /// The most milliseconds that one tick adds to `elapsed`. A longer gap between ticks means that the process was
+    /// paused, which is not the disk's fault.
     private static let longestGap: UInt64 = 500
 
-    /// The sync may block forever, so it must not run on an event loop or Swift's cooperative pool.
+    /// Runs the sync, which may block forever and so must not run on an event loop or Swift's cooperative pool.
     private let queue = DispatchQueue(label: "kv.disk-probe")
     private let state = Mutex(State())
     private let logger: Logger
@@ -52,7 +53,7 @@ final class DiskProbe: Sendable {
         if isDue { queue.async { self.probe() } }
     }
 
-    /// An error is only logged: the journal decides whether the disk has failed, at its next write.
+    /// Runs one sync. An error is only logged: the journal decides at its next write whether the disk has failed.
     private func probe() {
         let error = sync()
         let hadFailed = state.locked { state in

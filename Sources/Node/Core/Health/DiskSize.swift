@@ -4,7 +4,7 @@ import KVProtocols
 /// The size of the disk that holds a directory. It is measured once, because file systems seldom grow and a hung disk
 /// must not delay heartbeats.
 struct DiskSize {
-    /// 0 if unknown.
+    /// The disk's size; 0 if unknown.
     private let bytes: UInt64
 
     init(of directory: String) {
@@ -12,7 +12,7 @@ struct DiskSize {
         bytes = statvfs(directory, &disk) == 0 ? UInt64(disk.f_blocks) * UInt64(disk.f_frsize) : 0
     }
 
-    /// `nil` if the size is unknown, or the backend has no files.
+    /// The disk's size and free space; `nil` if the size is unknown or the backend has no files.
     func disk(_ metrics: BackendStatistics) -> Traffic.Disk? {
         guard bytes > 0, metrics.bytesFree > 0 || metrics.bytesOnDisk > 0 else { return nil }
         return Traffic.Disk(size: bytes, free: metrics.bytesFree)

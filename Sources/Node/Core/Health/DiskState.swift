@@ -4,14 +4,14 @@ import KVStorage
 
 /// Tracks full disks, here and on peers, and applies the `SpacePolicy` to operations and messages.
 final class DiskState {
-    /// A full node repeats its notice at this interval in milliseconds, because a busy link may drop one.
+    /// How often a node with a full disk repeats its notice, in milliseconds. A busy link may drop a notice.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// In units of `Reserves.standardUnit`. The ballast covers smaller writes if the disk has filled up since it was
-    /// last measured.
+    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.standardUnit`. The
+    /// ballast covers smaller writes if the disk has filled up since it was last measured.
     private static let largeWriteUnits = 8
-    /// Any client can send a pause note (`ReclaimNote.isPause`), so only this many may use the reserves until the disks
-    /// have space again.
+    /// How many pause notes (`ReclaimNote.isPause`) may use the reserves until the disks have space again. They are
+    /// limited because any client can send them.
     static let maximumPauses = 256
 
     let monitor: DiskMonitor
@@ -20,7 +20,7 @@ final class DiskState {
     private let cluster: ClusterState
     private let peers: Peers
     /// When each peer last reported a full disk. A leader needs this because a write that too few replicas can store
-    /// stays unresolved, and its key is unreadable until they can store it.
+    /// stays unresolved, and its key is unreadable until enough replicas can store the write.
     private var fullPeers: [NodeID: UInt64] = [:]
     /// The full peers that had space for removals at their last notice.
     private var peersTakingRemovals: Set<NodeID> = []
@@ -54,7 +54,8 @@ final class DiskState {
 
     var isAnyFull: Bool { rejectsWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
 
-    /// See `PartitionMachine.fullNodes`. If this node cannot even store deletes, any peer is a better leader.
+    /// The nodes with a full disk: see `PartitionMachine.fullNodes`. If this node cannot even store deletes, the full
+    /// peers are omitted, because any peer is a better leader.
     func fullNodes() -> [NodeID] {
         let own: [NodeID] = rejectsWrites ? [cluster.me] : []
         guard !fullPeers.isEmpty, own.isEmpty || storage.isDiskLow, !storage.isStuck else { return own }
@@ -62,7 +63,7 @@ final class DiskState {
         return own + fullPeers.keys.sorted()
     }
 
-    /// Notifies the peers while the disk is full. Returns whether other nodes should lead.
+    /// Notifies the peers while the disk is full. Returns whether this node should transfer its leaderships.
     func announce() -> Bool {
         guard rejectsWrites else {
             lastNotice = nil
@@ -107,7 +108,8 @@ final class DiskState {
         return decision == .full ? admitAsPause(operation) : decision
     }
 
-    /// See `ReclaimNote.isPause`. Followers store it like any other note.
+    /// Admits a write to a full disk if it is a pause note (`ReclaimNote.isPause`) within `maximumPauses`. Followers
+    /// store it like any other `ReclaimNote`.
     private func admitAsPause(_ operation: Operation) -> SpacePolicy.Decision {
         guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPause(key, value), acceptsNotes,
             pauses < Self.maximumPauses
@@ -117,7 +119,7 @@ final class DiskState {
         return decision
     }
 
-    /// Whether there is no space for the message. Its sender resends it later.
+    /// Whether there is no space to store the message's records. The sender resends the message later.
     func isTooFull(for message: Message) -> Bool {
         guard let bytes = message.storedBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
@@ -151,10 +153,10 @@ final class DiskState {
 
     /// Whether to store a message despite `isTooFull`, because the nodes with space do not form a write quorum.
     ///
-    /// The leader then admits no new values, so this one was in flight or was left by an earlier leader. Until it is
-    /// committed, it blocks transactions on its keys and scans of its partition, and therefore the deletes that would
-    /// free space. It needs space only in the journal, because a flush that finds the disk full applies later deletes
-    /// first.
+    /// The leader then admits no new values, so the message's value was in flight or was left by an earlier leader.
+    /// Until that value is committed, it blocks transactions on its keys and scans of its partition, and therefore the
+    /// deletes that would free space. The value needs space only in the journal, because a flush that finds the disk
+    /// full applies later deletes first.
     func makesException(for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?)
         -> Bool
     {
@@ -192,15 +194,15 @@ final class DiskState {
 
     private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
 
-    /// Older releases drop every transaction on a full disk, which would leave the transaction unresolved and its keys
-    /// locked.
+    /// Whether peers with a full disk still store the operation. Older releases drop every transaction on a full disk,
+    /// which would leave the transaction unresolved and its keys locked.
     private func fullPeersAccept(_ operation: Operation) -> Bool {
         if case .transaction = operation, cluster.level < ClusterLevel.transactionLimits { return false }
         return operation.freesSpace
     }
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum.
-    /// - Parameter accepting: full peers that would store it anyway.
+    /// - Parameter accepting: full peers that would store the value anyway.
     func lacksSpace(in membership: Membership, apartFrom accepting: Set<NodeID> = []) -> Bool {
         forgetOldNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }

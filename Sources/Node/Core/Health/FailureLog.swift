@@ -15,11 +15,12 @@ struct FailureLog {
         var partitions: [PartitionID: UInt64] = [:]
     }
 
-    /// A failure stays current until a client that retries after this pause would have seen its next failure.
+    /// The assumed delay before a client retries. A failure stays current until such a client would have seen its next
+    /// failure.
     private static let retryPause: UInt64 = 3_000
     private static let defaultTimeout: UInt64 = 5_000
-    /// A client may send each request to a different node, so the controller also needs the series that have just
-    /// ended.
+    /// How long a series is still reported after its last failure. A client may send each request to a different node,
+    /// so the controller also needs the series that have just ended.
     private static let retention: UInt64 = 20_000
 
     private var series: [Source: Series] = [:]
@@ -32,7 +33,7 @@ struct FailureLog {
         series[source] = entry
     }
 
-    /// The most recent series come first.
+    /// Returns the series, most recent first.
     mutating func report(now: UInt64) -> [FailedRequests] {
         guard !series.isEmpty else { return [] }
         series = series.compactMapValues { entry in

@@ -8,8 +8,8 @@ struct JournalStallDetector {
 
     /// A sync that takes this many milliseconds is a stall, not just a slow sync.
     static let timeout: UInt64 = 1_000
-    /// A longer gap between two calls means that the process itself was delayed, for example paused, which is not
-    /// evidence of a disk problem.
+    /// The longest expected gap between two calls, in milliseconds. A longer gap means that the process itself was
+    /// delayed, for example paused, which is not evidence of a disk problem.
     private static let longestGap: UInt64 = 500
 
     private var durable: UInt64 = 0
@@ -21,7 +21,8 @@ struct JournalStallDetector {
     /// How long the current stall has lasted; 0 when there is none.
     var stalledMilliseconds: UInt64 { isStalled ? lookedAt - since : 0 }
 
-    /// Call several times a second, with the journal's positions and the monotonic time in milliseconds.
+    /// Returns whether a stall has just begun or ended. Call it several times a second, with the journal's positions
+    /// and the monotonic time in milliseconds.
     mutating func look(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
         defer { lookedAt = now }
         guard durable == self.durable, durable != appended else {

@@ -7,11 +7,12 @@ struct LatencyWindow {
     private static let steps: UInt64 = 12
 
     private var start: (at: UInt64, backend: BackendLabel)?
-    /// At most `steps + 1`, oldest first.
+    /// The totals at each step: at most `steps + 1` samples, oldest first.
     private var samples: [(step: UInt64, totals: StorageLatency)] = []
     private var summary: LatencyReport?
 
-    /// Resets when the backend changes, so that the previous backend's latencies are not attributed to the new one.
+    /// Returns the current summary. The window resets when the backend changes, so that the previous backend's
+    /// latencies are not attributed to the new one.
     /// - Parameter now: monotonic milliseconds.
     /// - Returns: `nil` during the first step.
     mutating func report(_ totals: StorageLatency, of backend: BackendLabel, now: UInt64) -> LatencyReport? {
@@ -21,7 +22,7 @@ struct LatencyWindow {
         }
         let step = (now - start.at) / Self.stepMilliseconds
         guard let newest = samples.last, step > newest.step else { return summary }
-        // After a long pause, the window extends back to the last sample before it.
+        // After a long gap between calls, the window extends back to the last sample before the gap.
         samples.removeAll { $0.step + Self.steps < step && $0.step != newest.step }
         let oldest = samples.first ?? newest
         samples.append((step, totals))

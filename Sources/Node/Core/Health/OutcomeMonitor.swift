@@ -5,14 +5,16 @@ import KVStorage
 /// Decides which failed requests are evidence of a fault, and what they were waiting for. It never sees successful
 /// requests, so it adds no work to them. Times are in milliseconds.
 ///
-/// A leader evaluates the operations that it has run, because only it can distinguish contention from slow replication.
-/// The node that forwarded an operation evaluates it if the leader could not.
+/// A leader evaluates the operations that it has run, because only the leader can distinguish contention from slow
+/// replication. If the leader could not evaluate an operation, the node that forwarded the operation does.
 final class OutcomeMonitor {
     private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
 
-    /// Shorter timeouts can expire in a healthy cluster. This is 2 s, less an allowance for forwarding.
+    /// The shortest timeout whose expiry counts as a failure: 2 s, less an allowance for forwarding. Shorter timeouts
+    /// can expire in a healthy cluster.
     private static let shortestTimeout: UInt64 = 1_900
-    /// The same for a Redis listener, whose default is 1.5 s. A command may have to wait for two commits.
+    /// Like `shortestTimeout`, for a Redis listener, whose default timeout is 1.5 s. A command may have to wait for two
+    /// commits.
     private static let shortestCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let promptCommit: UInt64 = 1_000
@@ -36,8 +38,8 @@ final class OutcomeMonitor {
 
     func report() -> [FailedRequests] { log.report(now: context.now) }
 
-    /// Call before ending overdue operations, with all pending operations of their partitions. Call again afterwards
-    /// with an empty sequence.
+    /// Counts the pending writes of each key, to detect contention. Call it before failing overdue operations, with all
+    /// pending operations of their partitions. Call it again afterwards with an empty sequence.
     func note(competing operations: some Sequence<PendingOperation>) {
         writers = [:]
         for pending in operations where pending.operation.isWrite {
@@ -48,7 +50,7 @@ final class OutcomeMonitor {
     /// Records an operation that was rejected, or whose outcome is unknown.
     /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
     func note(failed pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
-        // These are expiries, and the barriers of listings and backups, which are retried.
+        // This origin covers expiries and the barriers of listings and backups, all of which are retried.
         if case .listing = pending.origin { return }
         if context.now >= pending.deadline, hasShortTimeout(pending) { return }
         guard let blame = blame(for: pending, outcome, from: responder) else { return }
@@ -69,8 +71,8 @@ final class OutcomeMonitor {
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
     }
 
-    /// Call regularly for a partition with an application. The application's operations outlast its clients' commands,
-    /// and seldom fail.
+    /// Records a failure if the partition's commits are slow. Call it regularly for a partition with an application,
+    /// because the application's operations outlast its clients' commands and seldom fail.
     func checkCommits(in partition: PartitionID) {
         guard commitDelay(in: partition) >= Self.shortestCommandTimeout / 2 else { return }
         record(

@@ -2,7 +2,8 @@ import Glibc
 import KVSystem
 import Synchronization
 
-/// Writes and syncs one block as the journal does, because a throttled volume can delay data but not metadata.
+/// A file for probing the disk. It writes and syncs one block as the journal does, because a throttled volume can delay
+/// data but not metadata.
 final class ProbeFile: Sendable {
     private static let block = [UInt8](repeating: 0xA5, count: 4_096)
     /// `O_TMPFILE`, which Swift does not import. An unnamed file does not interfere with other tools, and a crash does
@@ -25,7 +26,7 @@ final class ProbeFile: Sendable {
         }
     }
 
-    /// The fallback for a full disk, and for a file system without unnamed files.
+    /// Syncs the directory: the fallback for a full disk, and for a file system without unnamed files.
     private func syncDirectory() -> Int32 {
         let file: Int32 = open(directory, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return errno }

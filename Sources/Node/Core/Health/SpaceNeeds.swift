@@ -17,7 +17,7 @@ extension Operation {
 
     var isRemoval: Bool { if case .transaction(let transaction) = self { transaction.isRemoval } else { false } }
 
-    /// Whether it is a transaction that stores nothing but `ReclaimNote`s.
+    /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s.
     var storesOnlyNotes: Bool {
         guard case .transaction(let transaction) = self, transaction.otherwise.isEmpty else { return false }
         return transaction.then.allSatisfy { operation in
@@ -28,8 +28,8 @@ extension Operation {
 }
 
 extension Message {
-    /// See `Operation.storedBytes`. It is 0 for deletes and `ReclaimNote`s, and `nil` if the message has no records.
-    /// An empty value counts as one byte.
+    /// The approximate journal space for the message's values, like `Operation.storedBytes`. It is 0 for deletes and
+    /// `ReclaimNote`s, and `nil` if the message has no records. An empty value counts as one byte.
     var storedBytes: Int? {
         switch self {
         case .accept(let key, let record), .copy(let key, let record): Self.storedBytes(key, record)

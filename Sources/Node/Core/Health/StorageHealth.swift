@@ -2,7 +2,7 @@ import KVProtocols
 
 /// Storage failures that produce no error (stalls and corruption), and their effect on the node's readiness.
 struct StorageHealth: Sendable {
-    /// A busy disk can take seconds for a sync. After this many milliseconds, it is reported as hung.
+    /// The duration after which a sync is reported as hung. A busy disk can take seconds for a sync.
     static let stallMilliseconds: UInt64 = 5_000
     private static let maximumListed = 8
 
@@ -19,14 +19,15 @@ struct StorageHealth: Sendable {
 
     var longestStallMilliseconds: UInt64 { max(syncMilliseconds, flushMilliseconds ?? 0, blockedMilliseconds ?? 0) }
 
-    /// A quarantined replica without a leader elsewhere leaves the node ready: no other node could serve that
-    /// partition, and removing this one from a load balancer could make the intact keys unavailable too.
+    /// Whether the storage allows the node to report itself ready. A quarantined replica without a leader elsewhere
+    /// leaves the node ready: no other node could serve that partition, and removing this node from a load balancer
+    /// could make the intact keys unavailable too.
     var isReady: Bool {
         blockedMilliseconds == nil && syncMilliseconds < Self.stallMilliseconds && !isRebuilding
             && (flushMilliseconds == nil || !isBufferFull)
     }
 
-    /// The most severe condition comes first.
+    /// The active conditions, most severe first.
     var conditions: [NodeCondition] {
         var conditions: [NodeCondition] = []
         if let time = blockedMilliseconds {

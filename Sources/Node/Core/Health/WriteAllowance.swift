@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 
 /// Lets each partition write a little more while the write buffer is at its limit. A client that fills the buffer uses
-/// up only the allowance of its own partitions, so writes to other partitions continue. Small writes get a quarter
-/// more, so they also continue in a partition that they share with large writes.
+/// up only the allowance of its own partitions, so writes to other partitions continue. Small writes get a 25% larger
+/// allowance, so they also continue in a partition that they share with large writes.
 struct WriteAllowance {
     /// The approximate memory use of a record with a long key, excluding its value.
     private static let recordBytes: Int = 512
@@ -29,6 +29,6 @@ struct WriteAllowance {
         operation.storedBytes + operation.keys.count * recordBytes
     }
 
-    /// Call while the buffer is below its limit.
+    /// Resets all allowances. Call it while the buffer is below its limit.
     mutating func renew() { if !used.isEmpty { used = [:] } }
 }

@@ -20,13 +20,14 @@ enum CoreCommand: Sendable {
     /// The given node did not respond, or does not lead these partitions although it was sent requests for them.
     case distrust(NodeID, [PartitionID])
     case report(completion: @Sendable (CoreReport) -> Void)
-    /// A rare request that needs no command of its own; receives `nil` when the core has stopped.
+    /// Runs a closure on the core, for a rare request that needs no command of its own. The closure receives `nil` if
+    /// the core has stopped.
     case perform(@Sendable (NodeCore?) -> Void)
-    /// Starts a graceful shutdown by transferring leadership. `completion` is called when other nodes lead, or after a
-    /// timeout of a few seconds.
+    /// Starts a graceful shutdown by transferring leadership. `completion` is called when other nodes have taken over,
+    /// or after a timeout of a few seconds.
     case leave(completion: @Sendable () -> Void)
-    /// Rejects all further operations. `completion` is called when the current ones have ended and the peers have been
-    /// notified.
+    /// Rejects all further operations. `completion` is called when the operations in progress have finished and the
+    /// peers have been notified.
     case finish(completion: @Sendable () -> Void)
     case stop(completion: @Sendable (StorageError?) -> Void)
 }

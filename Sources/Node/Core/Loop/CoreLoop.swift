@@ -28,7 +28,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private var workSincePause: TimeAmount = .zero
     private var isPaused: Bool = false
 
-    /// Carries `make` to the loop. `@unchecked Sendable`: only the loop accesses it afterwards.
+    /// Carries the closure `make` to the loop. `@unchecked Sendable`: only the loop accesses the closure afterwards.
     private final class Handover: @unchecked Sendable {
         let make: () -> NodeCore
 
@@ -70,15 +70,16 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.core = nil
     }
 
-    /// SwiftNIO reads its sockets only when its task queue is empty. Watchers and other threads can post a command
-    /// during every turn, which without a pause would starve the peers' heartbeats for as long as they are busy.
+    /// Suspends turns briefly, so that SwiftNIO reads its sockets, which it does only when its task queue is empty.
+    /// Watchers and other threads can post a command during every turn. Without a pause, they would starve the peers'
+    /// heartbeats for as long as they are busy.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
         resumeWhenIdle(attempts: Self.idleAttempts)
     }
 
-    /// Starts the timer only after the queued tasks, and the tasks that they queue, have run. They could otherwise
-    /// outlast the pause.
+    /// Starts the timer that ends the pause, but only after the queued tasks, and the tasks that they queue, have run.
+    /// Those tasks could otherwise outlast the pause.
     private func resumeWhenIdle(attempts: Int) {
         let queuedAt: NIODeadline = loop.now
         loop.execute { [self] in
@@ -161,7 +162,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     }
 
     /// Waits until everything staged so far is durable, which can take hours while the disk is full.
-    /// - Returns: `false` if it never will be, or if the task is cancelled because the node is stopping.
+    /// - Returns: `false` if the staged writes will never be durable, or if the task is cancelled because the node is
+    ///   stopping.
     func durable() async -> Bool {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -173,8 +175,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    /// Transfers leadership. Returns when other nodes lead this node's partitions or no node can, or after a timeout of
-    /// a few seconds. The node keeps serving.
+    /// Transfers leadership. Returns when other nodes have taken over this node's partitions or no node can take over,
+    /// or after a timeout of a few seconds. The node keeps serving.
     func leave() async {
         await withCheckedContinuation { continuation in
             if !put(.leave { continuation.resume() }) { continuation.resume() }
@@ -188,8 +190,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    /// Ends every operation and stops the storage cleanly, which blocks the loop until all writes are flushed to the
-    /// backend. Shut down the peer links first.
+    /// Abandons every operation and stops the storage cleanly, which blocks the loop until all writes are flushed to
+    /// the backend. Shut down the peer links first.
     func stop() async -> StorageError? {
         await withCheckedContinuation { (continuation: CheckedContinuation<StorageError?, Never>) in
             let taken = put(.stop { continuation.resume(returning: $0) })

@@ -11,10 +11,11 @@ struct DurabilityGate {
         var outgoing: Outgoing
     }
 
-    /// With a full disk the journal may stall for hours. A message takes about 200 bytes.
+    /// The most messages that are held, at about 200 bytes each. With a full disk the journal may stall for hours.
     static let maximumHeld = 65_536
 
-    /// Unlike a `CircularBuffer`, an array lets `release` inspect an element and move it out without copying it.
+    /// The held messages, oldest first. Unlike a `CircularBuffer`, an array lets `release` inspect an element and move
+    /// it out without copying it.
     private var held: [Held] = []
     /// How many elements at the front of `held` have been released. They are removed once no more can be released.
     private var released: Int = 0
@@ -23,6 +24,7 @@ struct DurabilityGate {
     /// The number of messages dropped at the limit.
     private(set) var dropped: UInt64 = 0
 
+    /// Holds a message until its position is durable.
     /// - Parameter isDroppable: whether the message may be dropped at the limit. Peers resend requests that get no
     ///   response. A node's messages to itself are never resent, and their number is bounded by its proposals.
     mutating func hold(_ message: consuming Held, isDroppable: Bool) {
@@ -44,12 +46,13 @@ struct DurabilityGate {
 
     mutating func dropMessages() { (held, released) = ([], 0) }
 
-    /// - Parameter completion: receives `false` if the wait ends before the position is durable.
+    /// Calls `completion` once the journal is durable up to `position`.
+    /// - Parameter completion: receives `false` if the wait is cancelled before the position is durable.
     mutating func wait(for position: UInt64, completion: @escaping @Sendable (Bool) -> Void) {
         waiters.append((position, completion))
     }
 
-    /// Ends current and future waits at the next `resumeWaiters`.
+    /// Cancels current and future waits. They complete at the next `resumeWaiters`.
     mutating func cancelWaiting() { isWaitingCancelled = true }
 
     mutating func resumeWaiters(durable: UInt64) {

@@ -14,7 +14,7 @@ final class Mailbox: Sendable {
         var isClosed = false
     }
 
-    /// Peer messages beyond this many commands are dropped: their senders resend them.
+    /// The queue length at which messages from peers are dropped. Their senders resend them.
     static let limit = 100_000
     private static let spareCapacity: Int = 2_048
 

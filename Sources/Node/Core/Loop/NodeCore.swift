@@ -4,16 +4,17 @@ import KVStorage
 import KVPeers
 import Logging
 
-/// The single-threaded core of a node. It passes each command to the parts that own the affected state, and orders
+/// The single-threaded core of a node. It passes each command to the components that own the affected state, and orders
 /// their work into turns. Time, links and storage are injected, so the cluster simulation runs this same code.
 ///
-/// One turn takes all queued commands, steps the machines, and releases the messages whose records have become durable.
-/// It then passes everything staged to the journal as one batch, and each peer's messages to its link as one batch.
+/// One turn takes all queued commands, steps the state machines, and releases the messages whose records have become
+/// durable. It then passes everything staged to the journal as one batch, and each peer's messages to its link as one
+/// batch.
 final class NodeCore {
     private static let machineTickMilliseconds: UInt64 = 50
     private static let busyTurnMilliseconds: UInt64 = 10
 
-    // Each part refers only to parts above it.
+    // Each component refers only to the components above it.
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers
@@ -100,7 +101,7 @@ final class NodeCore {
             lastDeadlineCheck = now
             operations.expireOverdue()
             requests.expireOverdue()
-            // Waits also end without an event, when a read hangs.
+            // If a read hangs, the wait for its prefetch ends without an event.
             resumePrefetched()
         }
         reads.endTurn()
@@ -119,8 +120,9 @@ final class NodeCore {
         peers.flush()
     }
 
-    /// An outcome at the end of the machines' turn lets an application submit its next operation without waiting for
-    /// another turn. The limit keeps a single node, whose reads need no peer, from doing so indefinitely.
+    /// Advances the applications, and repeats while new outcomes arrive. An outcome at the end of the state machines'
+    /// turn thus lets an application submit its next operation without waiting for another turn. The limit keeps a
+    /// single node, whose reads need no peer, from looping indefinitely.
     private func advanceApplications() {
         for _ in 0..<4 {
             applications.advance()
@@ -130,7 +132,7 @@ final class NodeCore {
     }
 
     /// The time until a turn is due even without a command. Retries, flushes and integrity checks need short timers,
-    /// but an idle node wakes up only to tick its machines.
+    /// but an idle node wakes up only to tick its state machines.
     var millisecondsUntilNextTurn: UInt64 {
         if requests.isGatheringChanges { return 1 }
         guard operations.isCalm, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
@@ -158,11 +160,11 @@ final class NodeCore {
         reads.resumePrefetched()
     }
 
-    /// Returns whether the controller is waiting for the change.
+    /// Handles a change in a replica's status. Returns whether the controller is waiting for the change.
     private func noteStatus(of replica: LocalReplica) -> Bool {
         operations.note(leader: replica.machine.leader, of: replica.partition)
         requests.noteChanges(in: replica.partition)
-        // In the journal, this precedes the writes that the leader acknowledges from now on.
+        // In the journal, this entry precedes the writes that the leader acknowledges from now on.
         if replica.machine.leader != nil { cluster.noteService() }
         context.logger.debug(
             "partition status changed",
@@ -189,7 +191,7 @@ final class NodeCore {
         }
     }
 
-    /// See `SystemPartition.noteDrop`.
+    /// Handles a report that a recovery has dropped `node`: see `SystemPartition.noteDrop`.
     func noteDrop(of node: NodeID, by witness: NodeID?, wasServing: Bool = false) {
         guard node == cluster.me, cluster.noteDrop(by: witness, wasServing: wasServing || isServing) else {
             return
@@ -197,7 +199,7 @@ final class NodeCore {
         replicas.stepAll(.resign)
     }
 
-    /// The violated invariants of all parts, between turns. For simulations: servers never call it.
+    /// The violated invariants of all components, between turns. For simulations: servers never call it.
     func checkInvariants() -> [String] {
         guard !isStopped else { return [] }
         let parts = [
@@ -230,7 +232,7 @@ final class NodeCore {
         }
     }
 
-    /// Completes a command that arrived after the stop.
+    /// Completes a command that arrived after the core stopped.
     private func reject(_ command: CoreCommand) {
         switch command {
         case .operation(_, _, _, let completion): completion(OperationResult(outcome: .refused(.failed), leader: nil))
@@ -334,8 +336,8 @@ final class NodeCore {
         let isAnother = given.node != cluster.me || given.cluster != cluster.identity.cluster
         if isAnother { replicas.stepAll(.resign) }
         // The identity is saved before anything is wiped: after a crash in between, a node that has forgotten its
-        // promises must not have the old ID. With a new ID it is not a replica of the old partitions, and wipes each
-        // one when it joins.
+        // promises must not have the old ID. With a new ID the node is not a replica of the old partitions, and it
+        // wipes each partition when it joins that partition.
         cluster.adopt(given)
         if isAnother {
             replicas.wipe()

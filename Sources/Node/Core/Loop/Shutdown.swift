@@ -3,8 +3,8 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// A graceful shutdown: leadership moves to other replicas, then the operations in progress end, then the links close.
-/// Times are in milliseconds.
+/// Performs a graceful shutdown: leadership moves to other replicas, then the operations in progress finish, then the
+/// links close. Times are in milliseconds.
 final class Shutdown {
     private static let transferTimeout: UInt64 = 8_000
     /// If the last client operation on this node was this long ago, no client is assumed to depend on it.
@@ -36,7 +36,7 @@ final class Shutdown {
 
     var hasBegun: Bool { begunAt != nil }
 
-    /// Informs the machines of all nodes that are known to be stopping.
+    /// Passes the list of nodes that are known to be stopping to the state machines.
     func publishLeavers() { replicas.note(leavers: peers.leavers.union(hasBegun ? [cluster.me] : []).sorted()) }
 
     /// Transfers leadership, and calls `completion` when that is done or has timed out.
@@ -50,7 +50,7 @@ final class Shutdown {
         publishLeavers()
     }
 
-    /// Rejects new operations, and calls `completion` when the current ones have ended or timed out.
+    /// Rejects new operations, and calls `completion` when the operations in progress have finished or timed out.
     func finish(_ completion: @escaping @Sendable () -> Void) {
         begunAt = begunAt ?? context.now
         finishingAt = finishingAt ?? context.now
@@ -58,6 +58,7 @@ final class Shutdown {
         operations.close(with: .notLeader(leader: nil))
     }
 
+    /// Calls the completions of the shutdown phases that have finished or timed out.
     /// - Parameter awaitsController: whether the embedded controller has yet to start on another node.
     func advance(awaitsController: @autoclosure () -> Bool) {
         guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
@@ -84,7 +85,7 @@ final class Shutdown {
         (whenLeft, whenFinished) = ([], [])
     }
 
-    /// Whether other nodes lead every partition of this node, or waiting for that would gain nothing.
+    /// Whether other nodes have taken over every partition of this node, or waiting for a takeover would gain nothing.
     private var isDispensable: Bool {
         guard context.storage.failure == nil, cluster.refusal == nil, let map = cluster.map else { return true }
         return replicas.all.allSatisfy { replica in

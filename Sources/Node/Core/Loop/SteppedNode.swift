@@ -11,7 +11,7 @@ package final class SteppedNode {
     private let core: NodeCore
     private let mailbox = Mailbox()
 
-    /// - Parameter directory: must be new.
+    /// - Parameter directory: a new data directory.
     package init(
         _ settings: NodeSettings, directory: DataDirectory, backend: any StorageBackend, map: ClusterMap,
         info: NodeInfo,

@@ -1,14 +1,15 @@
 import KVReplication
 
 /// Lets the writes of a committed transaction share the journal's next sync, instead of triggering their own. They are
-/// already durable in the transaction record. This affects only timing: `DurabilityGate` still holds their votes.
+/// already durable in the transaction record. This affects only timing: `DurabilityGate` still holds the votes for
+/// these writes.
 struct SyncDelay {
-    /// In milliseconds. The first turn after this time starts the sync.
+    /// The longest delay, in milliseconds. The first turn after this time starts the sync.
     private static let longest: UInt64 = 4
 
     /// The journal position of the last commit.
     private var committed: UInt64 = 0
-    /// Set while every entry after `committed` and up to `position` may wait.
+    /// The current delay. It is set while every entry after `committed` and up to `position` may wait.
     private var delay: (position: UInt64, until: UInt64)?
 
     /// Records a step that has messages to send once the journal is durable up to `position`.

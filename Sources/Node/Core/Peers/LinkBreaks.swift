@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Detects links that keep breaking. A link that passes handshakes and pings, but not data, is never down for long.
-/// Times are in milliseconds.
+/// Detects links that keep breaking. A link that carries handshakes and pings, but not data, is never down for long, so
+/// its breaks are counted instead. Times are in milliseconds.
 struct LinkBreaks {
     private static let limit: Int = 3
     /// A link's count of breaks is reset after this long without a break.

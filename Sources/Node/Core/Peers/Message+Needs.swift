@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// The properties of a replication message that the node checks before a machine sees it.
+/// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
     /// The cluster level that the message's stored form needs, if older releases can't read it.
     var storedLevel: Int? {
@@ -9,7 +9,7 @@ extension Message {
         return membership?.isSized == true ? ClusterLevel.quorums : nil
     }
 
-    /// Whether all keys that the message could store pass the test.
+    /// Whether all keys that the message could store satisfy `belongs`.
     func storesOnlyKeys(where belongs: (Key) -> Bool) -> Bool {
         switch self {
         case .copyAll(_, let records):
@@ -46,7 +46,8 @@ extension Message {
         }
     }
 
-    /// Whether clients are waiting for the message, and it can overtake earlier messages without harm.
+    /// Whether the message is an acknowledgement: clients are waiting for it, and it can safely overtake earlier
+    /// messages.
     var isAcknowledgement: Bool {
         switch self {
         case .accepted, .applied, .confirmed, .verified: true

@@ -2,7 +2,7 @@ import KVReplication
 import KVPeers
 
 /// A node's announcement of its own state to its peers. Each notice is sent as an unsolicited reply, so that releases
-/// of every cluster level can decode it, and those that do not know its meaning drop it.
+/// of every cluster level can decode it. Releases that do not know its meaning drop it.
 enum Notice {
     /// The node is shutting down: other replicas should take over its leaderships.
     case leaving
@@ -13,7 +13,7 @@ enum Notice {
     /// Follows `full` if the node still has space for removals: see `SpacePolicy`.
     case takesRemovals
 
-    /// The IDs of real requests start at 1.
+    /// The request ID that marks a reply as a notice. The IDs of real requests start at 1.
     static let id: UInt64 = 0
 
     var message: PeerMessage {

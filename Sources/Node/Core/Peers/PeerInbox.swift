@@ -3,10 +3,11 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Admits replication messages to the machines. With a slow backend, they first wait for their lookups.
+/// Admits replication messages to the state machines. With a slow backend, the messages first wait for their keys to be
+/// prefetched.
 ///
 /// The protocol is safe with messages in any order, but each partition's messages are kept in order: a follower can
-/// confirm a leader's versions only if it has stored exactly the writes that were sent before the claim.
+/// confirm a leader's versions only if it has stored exactly the writes that were sent before the leader's claim.
 final class PeerInbox {
     private struct Deferred {
         let partition: PartitionID
@@ -16,7 +17,7 @@ final class PeerInbox {
         let bytes: Int
     }
 
-    /// Messages beyond this limit are dropped, and their senders resend them.
+    /// The memory limit for deferred messages. Further messages are dropped, and their senders resend them.
     static let maximumDeferredBytes = 64 << 20
 
     private let context: CoreContext
@@ -47,7 +48,7 @@ final class PeerInbox {
         received += 1
         guard rollback.allowsVotes(with: node) else { return }
         if case .wishToLead = message, !peers.allowsTransfer(to: node, now: context.now) { return }
-        // Backends permanently reject records that they could not find again.
+        // A backend permanently rejects a record in the wrong partition, because it could not find the record again.
         let partitions = context.settings.partitions
         guard Int(partition.rawValue) < partitions,
             message.storesOnlyKeys(where: { $0.partition(of: partitions) == partition })

@@ -91,8 +91,8 @@ final class PeerRequests {
         case .detour(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .detour(node, id: id))
         case .replica(let partition, let key):
-            // The response follows everything that this turn has already sent, because a stopping peer takes it as
-            // proof that no more messages will arrive.
+            // The response must follow everything that this turn has already sent, because a stopping peer treats the
+            // response as proof that no more messages will arrive.
             readReplica(partition, key) { [peers] reply in
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }

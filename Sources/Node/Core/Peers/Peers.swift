@@ -14,34 +14,34 @@ final class Peers {
 
     let links: any PeerLinks
     private(set) var connected: Set<NodeID> = []
-    /// See `HeartbeatReply.silent`.
+    /// The nodes that have stopped sending heartbeats to the controller: see `HeartbeatReply.silent`.
     var silent: [NodeID] = []
     /// Peers that are shutting down.
     private(set) var leavers: Set<NodeID> = []
-    /// The leavers that no longer accept operations.
+    /// The peers that are shutting down and no longer accept operations.
     private var finished: Set<NodeID> = []
     private var lostAt: [NodeID: UInt64] = [:]
     private(set) var breaks = LinkBreaks()
     private var backoff = LeadershipBackoff()
-    /// One entry for each peer that has been sent a message since it last disconnected. There are few peers, so a
-    /// linear search is faster than hashing.
+    /// The queued messages, with one entry for each peer that has been sent a message since it last disconnected. There
+    /// are few peers, so a linear search is faster than hashing.
     private var outbox: [Batch] = []
     private var lastID: UInt64
 
     /// - Parameter boot: makes request IDs differ from those of earlier processes. A leader may still respond to an
-    ///   earlier process's request, and that response would be mistaken for the response to a new one.
+    ///   earlier process's request, and that response would be mistaken for the response to a new request.
     init(links: any PeerLinks, boot: UInt64) {
         self.links = links
         lastID = (boot % (1 << 23)) << 40
     }
 
-    /// An ID for an operation or another request.
+    /// Returns a new ID for an operation or another request.
     func newID() -> UInt64 {
         lastID += 1
         return lastID
     }
 
-    /// Returns how many milliseconds leadership transfers to the peer are delayed.
+    /// Records that the peer has connected. Returns how many milliseconds leadership transfers to the peer are delayed.
     func connect(_ node: NodeID, now: UInt64) -> UInt64 {
         connected.insert(node)
         leavers.remove(node)
@@ -50,7 +50,9 @@ final class Peers {
         return backoff.connected(node, now: now)
     }
 
-    /// - Parameter isStopping: whether this node is shutting down. It does not wait for peers that stop with it.
+    /// Records that the peer has disconnected.
+    /// - Parameter isStopping: whether this node is shutting down. A stopping node does not wait for peers that stop
+    ///   with it.
     func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
         connected.remove(node)
         breaks.note(node, now: now)

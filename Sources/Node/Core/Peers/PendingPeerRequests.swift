@@ -13,14 +13,15 @@ struct PendingPeerRequests {
 
     var count: Int { open.count }
 
-    /// - Parameter completion: called once; with `nil` if there is no reply.
+    /// Registers a request that was sent to `node`.
+    /// - Parameter completion: called once, with `nil` if there is no reply.
     mutating func add(
         _ id: UInt64, to node: NodeID, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         open[id] = PendingRequest(node: node, deadline: deadline, completion: completion)
     }
 
-    /// Returns `false` if the reply belongs to none of these requests.
+    /// Completes the request with this ID. Returns `false` if no such request is pending.
     mutating func take(_ reply: PeerReply, to id: UInt64) -> Bool {
         guard !open.isEmpty, let question = open.removeValue(forKey: id) else { return false }
         question.completion(reply)

@@ -3,22 +3,23 @@ import KVProtocols
 /// The keys of one partition whose records in the backend fail verification, from when the scrub or a listing finds
 /// them until the records are replaced. Confined to the core's thread.
 ///
-/// Until then their versions are treated as unknown, even if the header is readable. The partition's digest therefore
-/// differs from those of the other replicas, walks report the keys as corrupt, and the leader sends its records.
+/// Until a record is replaced, its version is treated as unknown, even if its header is readable. The partition's
+/// digest therefore differs from those of the other replicas, walks report the keys as corrupt, and the leader sends
+/// its own records.
 struct CorruptKeys {
-    /// Further corrupt keys are left to the next scrub pass.
+    /// The maximum number of keys. Further corrupt keys are left to the next scrub pass.
     static let limit = 4_096
 
     private(set) var keys: Set<Key> = []
     /// The keys that have been removed from `keys`, up to the same limit.
     private(set) var replaced: Set<Key> = []
 
-    /// Returns `false` if the key is already present, or the limit is reached.
+    /// Adds a key. Returns `false` if the key is already present, or the limit is reached.
     mutating func insert(_ key: Key) -> Bool {
         keys.count < CorruptKeys.limit && keys.insert(key).inserted
     }
 
-    /// Returns whether the key was present.
+    /// Removes a key whose record was replaced. Returns whether the key was present.
     mutating func remove(_ key: Key) -> Bool {
         guard !keys.isEmpty, keys.remove(key) != nil else { return false }
         if replaced.count < CorruptKeys.limit { replaced.insert(key) }

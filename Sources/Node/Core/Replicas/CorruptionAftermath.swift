@@ -5,7 +5,7 @@ struct CorruptionAftermath {
     /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
     private static let window: UInt64 = 3_600_000
 
-    /// The replicas that are being checked because others were corrupt.
+    /// The replicas that are being checked because other replicas on this node were corrupt.
     private(set) var checking: Set<PartitionID> = []
     /// The replicas that were wiped after a quarantine, and are not complete yet.
     private(set) var rebuilding: Set<PartitionID> = []

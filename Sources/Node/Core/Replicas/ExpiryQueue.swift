@@ -9,15 +9,16 @@ final class ExpiryQueue {
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
-    /// A key with a hold is not expired when it is due, and is returned again a second later.
+    /// The holds that delay expiry. A key with a hold is not expired when it is due, and `next` returns it again a
+    /// second later.
     var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
     private(set) var slots: [UInt64: Set<Key>] = [:]
-    /// The rest of the slot that `next` has taken out of `slots`. Its keys may have been replaced since.
+    /// The remaining keys of the slot that `next` has taken out of `slots`. Their records may have been replaced since.
     private var due: ArraySlice<Key> = []
     private var dueSlot: UInt64 = 0
-    /// No slot is outside these bounds.
+    /// `earliest` and `latest` are the lower and upper bounds of all slots.
     private var earliest = UInt64.max
     private var latest: UInt64 = 0
 
@@ -35,8 +36,8 @@ final class ExpiryQueue {
         insert(key, slot: slot, retries: 0)
     }
 
-    /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each is returned again
-    /// every second until its record is replaced, since its partition may have no leader now.
+    /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each key is returned
+    /// again every second until its record is replaced, because its partition may have no leader now.
     func next(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
         let now = time / Self.slotMilliseconds
         guard !due.isEmpty || takeSlot(upTo: now) else { return nil }
@@ -79,7 +80,7 @@ final class ExpiryQueue {
         (earliest, latest) = (min(earliest, slot), max(latest, slot))
     }
 
-    /// Frees an eighth of the queue, which amortizes the sort.
+    /// Evicts the keys that expire last. It frees an eighth of the queue, which amortizes the sort.
     private func evictLatest() {
         var order = slots.keys.sorted()
         while entries.count > capacity / 8 * 7, let slot = order.popLast() {

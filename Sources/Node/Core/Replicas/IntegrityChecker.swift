@@ -23,9 +23,10 @@ final class IntegrityChecker {
     }
 
     /// Handles a record in the backend that failed verification. If this node would still serve the record, its version
-    /// is treated as unknown from now on. A follower's leader notices that when it compares digests. If this node is
-    /// the leader, it queries its followers immediately.
-    /// - Parameter isCurrent: the error occurred in this turn, so the record cannot have been replaced since.
+    /// is treated as unknown from now on. If this node is a follower, the leader notices that when it compares digests.
+    /// If this node is the leader, it queries its followers immediately.
+    /// - Parameter isCurrent: whether the error occurred in this turn, so that the record cannot have been replaced
+    ///   since.
     func foundCorrupt(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
         guard let replica = replicas[partition], replica.machine.isMember, isCurrent || isCorruptNow(partition, key)
         else { return }
@@ -46,7 +47,8 @@ final class IntegrityChecker {
         replicas.step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .corruptRecord(key))
     }
 
-    /// When there is a newer unflushed write, or the key is gone, the corruption no longer matters.
+    /// Whether reading the key still fails. If there is a newer unflushed write, or the key is gone, the corruption no
+    /// longer matters.
     private func isCorruptNow(_ partition: PartitionID, _ key: Key) -> Bool {
         do {
             _ = try context.storage.read(partition, key)
@@ -56,7 +58,8 @@ final class IntegrityChecker {
         }
     }
 
-    /// Repeats the scrub's scan and lookup on the core, where no purge can run between them.
+    /// Handles a key that the scrub's scan returned but its lookup did not find. Repeats both on the core, where no
+    /// purge can run between them.
     func foundUnreachable(_ key: Key, by request: ScanRequest) {
         let (partition, storage) = (request.partition, context.storage)
         guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {
@@ -109,7 +112,7 @@ final class IntegrityChecker {
 
     // MARK: Quarantines
 
-    /// Logs the start and the end of a quarantine. Returns whether one has started.
+    /// Logs the start and the end of a quarantine. Returns whether a quarantine has just started.
     func noteQuarantine(of replica: LocalReplica) -> Bool {
         let (partition, logger) = (replica.partition, context.logger)
         if let error = replica.takeStoreFailure() {
@@ -130,7 +133,8 @@ final class IntegrityChecker {
         return true
     }
 
-    /// The scrub would take hours to find the other corrupt replicas of a large node.
+    /// Starts and tracks the checks of the other replicas after repeated quarantines. The scrub would take hours to
+    /// find the other corrupt replicas of a large node.
     private func followQuarantines() {
         let trusted = replicas.all.lazy.filter { $0.machine.isMember && !$0.machine.isQuarantined }
         for partition in aftermath.takeChecks(of: trusted.map(\.partition)) {

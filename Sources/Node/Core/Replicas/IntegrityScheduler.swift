@@ -5,7 +5,7 @@ import KVStorage
 /// Divides the core's time between requests and the scans by which replicas verify themselves. It budgets by the time
 /// that scans take, so a slow backend is scanned slowly.
 struct IntegrityScheduler {
-    /// Ends a slice in which scans fail without taking time.
+    /// The most pages in one time slice. This ends a slice in which scans fail without taking time.
     private static let maximumPages = 256
 
     private let clock: NodeClock
@@ -32,9 +32,10 @@ struct IntegrityScheduler {
         if isIdle { suspended = nil }
     }
 
-    /// Scans for one time slice, if one is due. Scans that a request waits for get up to 80% of the time. Others get
-    /// 2% while clients are served, and a third otherwise.
-    /// - Parameter scan: scans one page, and returns the partition's remaining work and the reads that it waits for.
+    /// Scans for one time slice, if one is due. Scans that a request waits for get up to 80% of the time. Background
+    /// scans get 2% while clients are served, and a third otherwise.
+    /// - Parameter scan: scans one page, and returns the partition's remaining work and the reads that the scan waits
+    ///   for.
     mutating func run(isCalm: Bool, scan: (PartitionID) -> (IntegrityWork, [Fetch])) {
         var now = clock.monotonicNanoseconds()
         let isUrgent = !urgent.isEmpty

@@ -15,7 +15,8 @@ struct LeadershipBackoff {
     private static let maximumMilliseconds: UInt64 = 60_000
     /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
     private static let stableMilliseconds: UInt64 = 60_000
-    /// A gap between turns after which peers may have closed their links, and the time that it takes to notice that.
+    /// A gap of `pauseMilliseconds` between turns may make peers close their links. `graceMilliseconds` is the time
+    /// that this node takes to notice the closed links.
     private static let pauseMilliseconds: UInt64 = 500
     private static let graceMilliseconds: UInt64 = 2_000
 
@@ -23,12 +24,13 @@ struct LeadershipBackoff {
     private var lastTurn: UInt64?
     private var graceEnd: UInt64 = 0
 
-    /// Links that close because this node was paused do not count against its peers.
+    /// Detects that this node was paused. Links that close because of the pause do not count against the peers.
     mutating func beginTurn(now: UInt64) {
         if let lastTurn, now >= lastTurn + Self.pauseMilliseconds { graceEnd = now + Self.graceMilliseconds }
         lastTurn = now
     }
 
+    /// Records a disconnection.
     /// - Parameter isClean: whether the peer announced its shutdown.
     mutating func disconnected(_ node: NodeID, isClean: Bool, now: UInt64) {
         peers = peers.filter { _, peer in now < (peer.connectedAt ?? now) + peer.delay + Self.stableMilliseconds }
@@ -37,7 +39,7 @@ struct LeadershipBackoff {
         peers[node] = isClean ? nil : Peer(delay: delay ?? 0)
     }
 
-    /// - Returns: the peer's delay in milliseconds.
+    /// Records a connection, and returns the peer's delay in milliseconds.
     mutating func connected(_ node: NodeID, now: UInt64) -> UInt64 {
         peers[node]?.connectedAt = now
         return peers[node]?.delay ?? 0

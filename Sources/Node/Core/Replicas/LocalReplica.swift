@@ -16,10 +16,11 @@ final class LocalReplica {
     var store: PartitionStore { turn.store }
     var awaitsTurnEnd: Bool { machine.awaitsTurnEnd }
 
-    /// Inlining this into a comparison crashes Swift 6.3's optimizer.
+    /// Not inlined, because inlining it into a comparison crashes Swift 6.3's optimizer.
     @inline(never) var leadingBallot: Ballot? { machine.leadingBallot }
 
-    /// - Parameter output: shared by all machines, so that its arrays keep their capacity.
+    /// Steps the state machine with one input.
+    /// - Parameter output: shared by all state machines, so that its arrays keep their capacity.
     func step(_ input: Input, now: UInt64, into output: inout Output) {
         output.removeAll()
         turn.now = now
@@ -45,7 +46,7 @@ final class LocalReplica {
     func delayClosing(_ isDelayed: Bool) { machine.delayClosing(isDelayed) }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 
-    /// Returns whether the finding is new.
+    /// Marks the key's record as corrupt. Returns whether the key was newly marked.
     func markCorrupt(_ key: Key) -> Bool { turn.store.corrupt.insert(key) }
     func takeStoreFailure() -> StorageError? { turn.store.failure.take() }
     func clearQuarantine() { turn.store.save(quarantine: nil) }

@@ -4,7 +4,8 @@ import KVStorage
 
 /// One partition of the node's storage, as seen by its state machine.
 struct PartitionStore: ReplicaStore {
-    /// Limits deferrable scans, because they share the queue with scans that requests are waiting for.
+    /// The length of the scan queue at which deferrable scans must wait. They share the queue with scans that requests
+    /// are waiting for.
     private static let maximumDeferrableScans = 256
 
     let partition: PartitionID
@@ -19,7 +20,7 @@ struct PartitionStore: ReplicaStore {
     private(set) var replacedCorrupt: UInt64 = 0
     /// The progress of walks, for display only.
     let walkCount = WalkCount()
-    /// When an unavailable backend may be logged again, in milliseconds of the storage's clock.
+    /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
     private var nextReport: UInt64 = 0
     private(set) var quarantine: Version?
     /// The last failure of a call that can't throw, until the core has logged it.
@@ -41,7 +42,8 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    /// The name of an entry in the node's metadata, which older releases ignore. Its value is a version in text form.
+    /// The name under which the partition's quarantine is stored in the node's metadata. Older releases ignore the
+    /// entry. Its value is a version in text form.
     static func quarantineName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
     private var quarantineName: String { Self.quarantineName(of: partition) }
 
@@ -93,8 +95,8 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    /// If the replaced version is wrong or unreadable, the digest stops matching the records and the replica is
-    /// rebuilt. Recomputing the digest instead would hide any other loss.
+    /// Overwrites a corrupt or unreadable record. If the replaced version is wrong or unreadable, the digest stops
+    /// matching the records and the replica is rebuilt. Recomputing the digest instead would hide any other loss.
     private mutating func replaceCorrupt(_ key: Key, _ record: Record) {
         _ = corrupt.remove(key)
         let held: Version?

@@ -1,15 +1,15 @@
 import KVProtocols
 import KVReplication
 
-/// Ticks the machines, and limits how many of them repair a replica concurrently.
+/// Ticks the state machines, and limits how many of them repair a replica concurrently.
 struct RepairLimiter {
-    /// Repairing all partitions of a returning node concurrently would use too much memory, and fill the queues in
-    /// which clients wait.
+    /// The most concurrent repairs. Repairing all partitions of a returning node concurrently would use too much
+    /// memory, and fill the queues in which client requests wait.
     static let maximumRepairs = 8
     /// A repair without a response for this many milliseconds no longer counts towards the limit.
     private static let repairTimeout: UInt64 = 1_000
 
-    /// The last `.repair` input that each machine was given.
+    /// The last `.repair` input that each state machine was given.
     private var given: [(isAllowed: Bool, isCalm: Bool)]
 
     init(partitions: Int) { given = Array(repeating: (true, false), count: partitions) }

@@ -6,7 +6,7 @@ import Logging
 
 /// Creates and steps the state machines of this node's partitions, and delivers their messages.
 final class Replicas {
-    /// The recipients of the machines' other output. None of them may step a machine.
+    /// The callbacks for the state machines' output other than messages. None of them may step a state machine.
     struct Observers {
         var reply: (UInt64, Outcome) -> Void = { _, _ in }
         var status: (LocalReplica) -> Void = { _ in }
@@ -23,7 +23,8 @@ final class Replicas {
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
     private static let firstConnectionMilliseconds: UInt64 = 1_000
-    /// Machines also retry on their timers, so further continuations can be dropped.
+    /// The most continuations that are queued. Further ones can be dropped, because state machines also retry on their
+    /// timers.
     private static let maximumContinuations = 8_192
     private static let maximumAttempts = 4
 
@@ -43,9 +44,10 @@ final class Replicas {
     private var syncDelay = SyncDelay()
     /// Messages from this node to itself, delivered within the same turn.
     private var loopback: [Addressed] = []
-    /// Empty outside of `endTurn`, which swaps it with `loopback`, so that both keep their capacity.
+    /// The loopback messages that `endTurn` is delivering; empty at other times. It is swapped with `loopback`, so that
+    /// both arrays keep their capacity.
     private var delivering: [Addressed] = []
-    /// Steps that skipped a slow read, and continue when it has finished.
+    /// Steps that skipped a slow read, and continue when the read has finished.
     private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
     private var firstConnectionDeadline: UInt64?
     private var isDiskFull = false
@@ -61,7 +63,8 @@ final class Replicas {
         isTouched = Array(repeating: false, count: context.settings.partitions)
     }
 
-    /// `nil` if this node has no machine for the partition, or there is no such partition.
+    /// The partition's replica; `nil` if this node has no state machine for the partition, or there is no such
+    /// partition.
     subscript(partition: PartitionID) -> LocalReplica? {
         Int(partition.rawValue) < slots.count ? slots[Int(partition.rawValue)] : nil
     }
@@ -72,7 +75,7 @@ final class Replicas {
 
     // MARK: Membership
 
-    /// Creates the machine of every partition that this node is or was a replica of.
+    /// Creates the state machine of every partition that this node is or was a replica of.
     func start(_ observers: Observers) {
         self.observers = observers
         firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
@@ -95,7 +98,7 @@ final class Replicas {
         }
     }
 
-    /// Removes all machines with their records and promises.
+    /// Removes all state machines with their records and promises.
     func wipe() {
         let storage = context.storage
         for partition in partitions {
@@ -179,7 +182,7 @@ final class Replicas {
 
     func beginTurn() { scanBudget.beginTurn() }
 
-    /// Steps the partition's machine, which is created when it is first needed.
+    /// Steps the partition's state machine, which is created when it is first needed.
     func step(_ partition: PartitionID, _ input: Input, attempt: Int = 1) {
         guard let replica = self[partition] ?? create(partition) else { return }
         if !traces.isEmpty { traces.noteStored(partition, input) }
@@ -211,7 +214,8 @@ final class Replicas {
         }
     }
 
-    /// The protocol tolerates duplicates, so a request that could not be served is simply delivered again.
+    /// Queues a step to continue after its reads have finished. The protocol tolerates duplicates, so a request that
+    /// could not be served is simply delivered again.
     private func continueLater(_ partition: PartitionID, _ input: Input, attempt: Int) {
         let fetches = context.prefetcher.takeMisses()
         guard continuations.count < Self.maximumContinuations else { return }
@@ -237,7 +241,8 @@ final class Replicas {
             }
         }
         if output.hasNews { observers.changes(partition) }
-        // This precedes the replies, so that an application knows which keys its transaction has expired.
+        // Expirations are recorded before the replies, so that an application knows which keys its transaction has
+        // expired.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {
             for expiration in output.expirations { expirations.add(expiration, now: context.now) }
         }
@@ -253,8 +258,8 @@ final class Replicas {
         }
     }
 
-    /// Releases the messages whose records became durable and ends the turn of every machine, until no further work
-    /// results.
+    /// Releases the messages whose records became durable, and ends the turn of every state machine. Repeats until this
+    /// produces no further work.
     func endTurn() {
         releaseHeld()
         while !loopback.isEmpty || !touched.isEmpty {
@@ -292,7 +297,7 @@ final class Replicas {
         gate.resumeWaiters(durable: context.storage.durable)
     }
 
-    /// After a journal failure nothing is acknowledged.
+    /// Drops the held messages and cancels the waits, because nothing may be acknowledged after a journal failure.
     func journalFailed() {
         gate.dropMessages()
         cancelDurabilityWaits()

@@ -7,11 +7,12 @@ final class ScanBudget {
     private static let share: UInt64 = 4
     private static let burst: UInt64 = 100_000_000
     private static let maximumDebt: UInt64 = 2_000_000_000
-    /// Short enough for heartbeats even if the node gets only a fraction of a core.
+    /// The time for deferrable work in one turn, in nanoseconds. It is short enough for heartbeats even if the node
+    /// gets only a fraction of a CPU.
     private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock
-    /// The time at which the scans so far are paid off, in nanoseconds.
+    /// The time at which the budget will have recovered from the scans so far, in nanoseconds.
     private var paidAt: UInt64 = 0
     private var sliceEnd: UInt64?
 
@@ -20,8 +21,8 @@ final class ScanBudget {
     var now: UInt64 { clock.monotonicNanoseconds() }
     var hasTime: Bool { paidAt < now + Self.burst * (Self.share - 1) }
 
-    /// Whether deferrable work may continue in this turn. Its slice starts with the first call, so it makes progress
-    /// however long the turn's requests have taken.
+    /// Whether deferrable work may continue in this turn. The time slice starts with the first call, so the work makes
+    /// progress however long the turn's requests have taken.
     func hasTimeInTurn() -> Bool {
         guard let sliceEnd else {
             sliceEnd = now + Self.turnSlice

@@ -1,11 +1,11 @@
 import KVProtocols
 import KVReplication
 
-/// Counts the keys that a walk through one partition has passed. The walk itself knows only its position, so this uses
-/// the pages that the store returned for it. Confined to the core's thread.
+/// Counts the keys that a walk through one partition has passed. The walk itself knows only its position, so the count
+/// comes from the pages that the store returned. Confined to the core's thread.
 ///
-/// The count is for display only. If two walks overlap, as at a leader change, it may be wrong until the next walk
-/// begins.
+/// The count is for display only. If two walks overlap, as at a leader change, the count may be wrong until the next
+/// walk begins.
 final class WalkCount {
     private var passed: UInt64 = 0
     private var after: Key?
@@ -23,7 +23,7 @@ final class WalkCount {
         self.page = page.entries
     }
 
-    /// How many keys of its buckets a walk has passed.
+    /// The number of keys that the walk has passed in its buckets.
     func keys(behind walk: WalkPosition) -> UInt64 {
         if walk.isOver { return passed + UInt64(page.count) }
         guard let horizon = walk.after else { return 0 }

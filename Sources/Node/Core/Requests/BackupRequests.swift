@@ -49,7 +49,8 @@ final class BackupRequests {
             integrityChecker.foundCorrupt(partition, corrupt, error, isCurrent: true)
         }
         guard reply.state == .complete else { return completion(.backup(reply)) }
-        // The barrier of a listing is never retried or forwarded, so it passes under the scan's ballot or not at all.
+        // A barrier with the `.listing` origin is never retried or forwarded, so it passes under the scan's ballot or
+        // not at all.
         operations.begin(
             partition, .barrier, deadline: deadline,
             from: .listing { [reply] in completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
@@ -63,7 +64,7 @@ final class BackupRequests {
         return .refused(.electing)
     }
 
-    /// The scan's client receives `.lost`, and restarts its scan of the partition.
+    /// Aborts a scan. Its client receives `.lost`, and restarts the scan of the partition.
     private func dropScan(_ rank: BackupRank) {
         guard let partition = scanned.sorted().first(where: { ranks(in: $0).contains(rank) }) else { return }
         replicas[partition]?.dropBackup(rank)

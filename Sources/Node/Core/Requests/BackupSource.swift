@@ -3,7 +3,7 @@ public import KVReplication
 
 /// Backup and restore requests for any partition, which the node forwards to the partition's leader. Thread-safe.
 public protocol BackupSource: Sendable {
-    /// `nil` until the node has joined a cluster.
+    /// The cluster map; `nil` until the node has joined a cluster.
     func clusterMap() async -> ClusterMap?
 
     /// Returns the next page of a point-in-time scan: at most about 4 MiB, plus one value. Needs
@@ -11,6 +11,7 @@ public protocol BackupSource: Sendable {
     func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
 
     /// Durably makes the first component of the partition's future versions at least `counter`. Needs
-    /// `ClusterLevel.backups`. Returns `false` if that was not confirmed within two seconds; it may still take effect.
+    /// `ClusterLevel.backups`. Returns `false` if the change was not confirmed within two seconds; it may still take
+    /// effect.
     func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool
 }

@@ -3,7 +3,7 @@ import KVProtocols
 /// Routes an operation through a peer if this node has no link to the leader and the peer does.
 ///
 /// A network partition may separate just two nodes, or cut only one direction. The leader then correctly remains the
-/// leader, and without detours this node could not reach it until the network recovers.
+/// leader, and without detours this node could not reach the leader until the network recovers.
 struct Detours {
     /// How long a partition may have no known leader here before this node tries its peers. An election has finished by
     /// then.

@@ -8,7 +8,7 @@ struct LargePrefetch {
     private struct Job {
         let id: UInt64
         let partition: PartitionID
-        /// The keys to fetch, of which the first `values` need their values.
+        /// The keys to fetch. The first `values` keys also need their values.
         let keys: [Key]
         let values: Int
         var next: Int = 0
@@ -21,7 +21,7 @@ struct LargePrefetch {
     private let partKeys: Int
     private var jobs: [Job] = []
     private var fetches: [Fetch] = []
-    /// The transaction that holds the cache, which has capacity for the records of only one.
+    /// The transaction that has exclusive use of the cache, which can hold the records of only one large transaction.
     private var holder: (id: UInt64, until: UInt64)?
 
     init(partKeys: Int) { self.partKeys = max(1, partKeys) }
@@ -29,8 +29,8 @@ struct LargePrefetch {
     var isIdle: Bool { jobs.isEmpty && holder == nil }
     var ids: [UInt64] { jobs.map(\.id) }
 
-    /// Returns whether the operation is large, and was queued.
-    /// - Parameter isBackingUp: whether a backup may need the values that it replaces.
+    /// Queues the operation if it is a large transaction, and returns whether it was queued.
+    /// - Parameter isBackingUp: whether a backup may need the values that the operation replaces.
     mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackingUp: Bool) -> Bool {
         // The holder is submitted again if it had to wait for a flush.
         guard case .transaction(let transaction) = operation, transaction.keys.count > 2 * partKeys, holder?.id != id
@@ -41,7 +41,8 @@ struct LargePrefetch {
         return true
     }
 
-    /// Starts the next part if the last one has arrived, and returns the operation that is ready, if any.
+    /// Starts fetching the next part if the previous part has arrived, and returns the ID of the operation that is
+    /// ready, if any.
     /// - Parameter isPending: whether an operation still lacks its outcome.
     mutating func advance(storage: NodeStorage, now: UInt64, isPending: (UInt64) -> Bool) -> UInt64? {
         defer { storage.prefetcher.keepsReads = !isIdle }

@@ -4,7 +4,7 @@ import KVStorage
 import KVPeers
 import Logging
 
-/// Reads that bypass the machines: listings, and this replica's own record of a key.
+/// Reads that bypass the state machines: listings, and this replica's own record of a key.
 ///
 /// A read that misses the cache keeps no partial result. It restarts when its fetches have finished, so that it sees
 /// the store at a single point in time.
@@ -18,7 +18,7 @@ final class LocalReads {
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
 
-        /// Whether it scans several partitions for an HTTP client.
+        /// Whether the job scans several partitions for an HTTP client.
         var isPage: Bool {
             switch self {
             case .localPage, .leaderPage: true
@@ -31,7 +31,8 @@ final class LocalReads {
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
 
-    /// Once a turn has taken this long, further pages wait for the next one, so that heartbeats pass between them.
+    /// Once a turn has taken this long, further pages wait for the next turn, so that heartbeats can be handled between
+    /// pages.
     private static let pageTurnMilliseconds: UInt64 = 20
 
     private let context: CoreContext
@@ -104,8 +105,8 @@ final class LocalReads {
         startPage(.localPage(request, completion))
     }
 
-    /// Lists partitions that this node leads. The page is returned only after a barrier in each of them, which shows
-    /// that everything the scan saw is committed.
+    /// Lists partitions that this node leads. The page is returned only after a barrier has passed in each partition,
+    /// which shows that everything the scan saw is committed.
     func listAsLeader(
         _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
@@ -133,7 +134,7 @@ final class LocalReads {
 
     func resumePrefetched() {
         resumeFetched()
-        // As a second attempt, a page is dropped if its deadline has passed.
+        // A postponed page runs as a second attempt, so that it is dropped if its deadline has passed.
         while !postponed.isEmpty, !isTurnSpent { run(postponed.removeFirst(), attempt: 2) }
         barriers.begin(on: operations, now: context.now)
     }
@@ -202,7 +203,7 @@ final class LocalReads {
         waiting.append((job, attempt, context.prefetcher.takeMisses()))
     }
 
-    /// `nil` if reads have to finish first.
+    /// Scans the partitions and merges their keys into one page. Returns `nil` if prefetches have to finish first.
     private func merge(
         _ partitions: [PartitionID], _ request: ListRequest, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageBounds.entriesLookedAt

@@ -2,17 +2,17 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Holds operations back until the reader pool has fetched their records. Operations on the same key stay in order;
-/// those that need no read overtake the rest.
+/// Holds operations back until the reader pool has fetched their records. Operations on the same key stay in order.
+/// Otherwise, operations that need no read overtake the queued ones.
 struct OperationPrefetch {
     enum Decision {
         case ready, queued
-        /// It needs a read, and the reader pool is too far behind.
+        /// The operation needs a read, and the reader pool is too far behind.
         case rejected
     }
 
     private var queue = PrefetchQueue<(id: UInt64, keys: [Key])>()
-    /// How many queued operations name each key.
+    /// The number of queued operations on each key.
     private var keyCounts: [Key: Int] = [:]
 
     var isEmpty: Bool { queue.isEmpty }

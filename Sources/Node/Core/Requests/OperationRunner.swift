@@ -14,7 +14,7 @@ final class OperationRunner {
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let calmAfter: UInt64 = 500
     /// How long an application's write may wait for a flush. The application's other requests, including its deletes,
-    /// queue behind it.
+    /// queue behind the write.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
     let outcomes: OutcomeMonitor
@@ -64,8 +64,8 @@ final class OperationRunner {
         disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
     }
 
-    /// The partitions in which a write to one of these keys has been pending since before the key expired. A write
-    /// checks expiry as of its arrival, so it may still find the key, in which case the key was never absent.
+    /// The partitions in which a write to one of the `expired` keys has been pending since before the key expired. A
+    /// write checks expiry as of its arrival, so it may still find the key, in which case the key was never absent.
     func partitions(mayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
@@ -139,13 +139,14 @@ final class OperationRunner {
         return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
     }
 
-    /// An application's operation is valid only under the leadership in which it was computed.
+    /// Whether the operation comes from an application whose leadership has ended. Such an operation is valid only
+    /// under the leadership in which it was computed.
     private func hasLostBallot(_ pending: PendingOperation) -> Bool {
         guard case .application(let ballot, _) = pending.origin else { return false }
         return replicas[pending.partition]?.leadingBallot != ballot
     }
 
-    /// Returns whether the write may be proposed now. Otherwise it has been rejected, or waits for a flush.
+    /// Returns whether the write may be proposed now. If not, the write has been rejected, or waits for a flush.
     private func admitWrite(_ id: UInt64, _ operation: Operation, in partition: PartitionID) -> Bool {
         guard let replica = replicas[partition], replica.machine.isLeading else { return true }
         var isApplication: Bool { if case .application? = router[id]?.origin { true } else { false } }
@@ -199,9 +200,9 @@ final class OperationRunner {
         return replicas.expiries.holds.wall(for: pending, at: context.wall)
     }
 
-    // MARK: Ending
+    // MARK: Finishing
 
-    /// Handles an outcome from a local machine, or from the peer that the operation was forwarded to.
+    /// Handles an outcome from a local state machine, or from the peer that the operation was forwarded to.
     func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID? = nil) {
         guard let ending = router.finish(id, outcome, from: node, in: self) else { return }
         deliver(ending, by: node ?? me)
@@ -210,8 +211,8 @@ final class OperationRunner {
     func expireOverdue() {
         let overdue = router.ids { [now] in now >= $0.deadline }
         guard !overdue.isEmpty else { return }
-        // Only the machine knows whether an operation was proposed. Each cancellation makes it search all its queues,
-        // so cancellations are batched.
+        // Only the state machine knows whether an operation was proposed. Each cancellation makes the machine search
+        // all its queues, so cancellations are batched.
         var atMachines: [PartitionID: Set<UInt64>] = [:]
         for id in overdue {
             guard let pending = router[id], pending.stage == .atMachine else { continue }
@@ -225,10 +226,10 @@ final class OperationRunner {
         expire(overdue)
     }
 
-    /// Ends the operations that have no reachable leader.
+    /// Fails the operations that have no reachable leader.
     func expireWaiting() { expire(router.waiting) }
 
-    /// Rejects the operations of the partition's application that have not reached its machine.
+    /// Rejects the operations of the partition's application that have not reached the state machine.
     func rejectQueued(ofApplicationIn partition: PartitionID) {
         let queued = router.ids { pending in
             guard pending.partition == partition, case .application = pending.origin else { return false }
@@ -270,8 +271,8 @@ final class OperationRunner {
             let outcome: Outcome = ending.operation.deliverable(
                 ending.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
-            // A large read result is queued immediately, so that `isCongested` accounts for it when the next one in
-            // this turn is sent.
+            // A large read result goes to the link immediately, so that `isCongested` accounts for it when the next
+            // result in this turn is sent.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
             return countFailure(outcome, of: ending.operation, by: leader)
         }
@@ -323,7 +324,7 @@ final class OperationRunner {
                     readExpired(key, in: partition)
                 } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.rejectsWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
-                    // it with a read, at doubling intervals, and ignore the reply.
+                    // the leader with a read, at doubling intervals, and ignore the reply.
                     reminders += 1
                     let read = PeerRequest.operation(
                         partition, .get(key), timeoutMilliseconds: UInt32(Self.expiryTimeoutMilliseconds))
@@ -345,7 +346,7 @@ final class OperationRunner {
         return replicas[partition]?.machine.isSynced == true && !disk.rejectsWrites
     }
 
-    /// The leader reads the key, which turns an expired value into a tombstone.
+    /// Reads the key as its leader, which turns an expired value into a tombstone.
     private func readExpired(_ key: Key, in partition: PartitionID) {
         // No client requested this read, so it must not slow down repairs as client traffic does.
         let served = servedAt

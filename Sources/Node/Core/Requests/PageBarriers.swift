@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// Holds a leader's pages until a barrier in each partition shows that everything they saw is committed. Pages that
-/// were scanned with no message or write in between saw the same state, so they share their barriers.
+/// Holds a leader's pages until a barrier in each partition shows that everything their scans saw is committed. Pages
+/// that were scanned with no message or write in between saw the same state, so they share their barriers.
 struct PageBarriers {
     /// The barrier's timeout on full disks. A barrier behind a value that no quorum has space for never passes, but a
     /// prefix delete still needs the page.
@@ -18,7 +18,7 @@ struct PageBarriers {
         let group: Group = groups.first { $0.partitions == partitions } ?? Group(partitions)
         if group.pages.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
-        // The page may contain uncommitted records of the partitions in `unable`. The caller removes them.
+        // The page may contain uncommitted records of the partitions in `unable`. The caller removes those records.
         group.pages.append { [entries = page.entries, reach = page.reach, unable = unable.union(page.incomplete)] in
             completion(.list(entries, reach: reach, unable: unable.union($0).sorted()))
         }

@@ -5,11 +5,11 @@ enum PageBounds {
     /// The maximum number of entries examined for one page, including deleted and expired ones. It bounds how long a
     /// page occupies the core.
     static let entriesLookedAt = 4_096
-    /// The maximum number of corrupt records that one page skips, because a leader queries all replicas for each of
-    /// them.
+    /// The maximum number of corrupt records that one page skips. It is limited because a leader queries all replicas
+    /// for each corrupt record.
     static let corruptRecords = 64
 
-    /// How many values of these lengths fit into one page: at least one, if there is any.
+    /// How many values of these lengths fit into one page. The first value always fits.
     static func fitting(_ lengths: some Sequence<Int>) -> Int {
         var (count, bytes) = (0, 0)
         for length in lengths {

@@ -3,9 +3,9 @@ import KVStorage
 
 /// One page of live keys from several partitions, in key order.
 ///
-/// It reads a few entries of each partition at a time, so that the cost is proportional to the page's limit, and reads
-/// values only for the entries that it returns. The page ends early when it has enough bytes or has skipped many
-/// deleted or corrupt records, because the node's other work waits for it.
+/// The merge reads a few entries of each partition at a time, so that the cost is proportional to the page's limit, and
+/// reads values only for the entries that it returns. The page ends early when it has enough bytes or has skipped many
+/// deleted or corrupt records, because the node's other work waits for the merge.
 struct PageMerge {
     private struct Cursor {
         let partition: PartitionID
@@ -20,7 +20,7 @@ struct PageMerge {
     private let chunk: Int
     private var cursors: [Cursor]
     private var missedValues = 0
-    /// Scans omit the keys whose purge has not been flushed, but have to read them.
+    /// The number of skipped keys whose purge has not been flushed. Scans omit such keys, but have to read them.
     private var purgedKeys: Int = 0
 
     private(set) var entries: [KeyRecord] = []
@@ -34,7 +34,8 @@ struct PageMerge {
     private(set) var corrupt: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
-    /// Unless `mayBlock` is set, slow reads are prefetched instead. The page is invalid if the prefetcher has misses.
+    /// Builds the page. Unless `mayBlock` is set, slow reads are only prefetched, and the page is invalid if the
+    /// prefetcher has misses.
     init(
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageBounds.entriesLookedAt
@@ -52,7 +53,8 @@ struct PageMerge {
         for examined in 0..<maximumEntries {
             guard examined == 0 || examined + purgedKeys < maximumEntries else { break }
             guard entries.count + missedValues < request.limit, corrupt.count < PageBounds.corruptRecords,
-                // The sizes of missed values are unknown, so only a few more are fetched than are known to fit.
+                // The sizes of values that missed the cache are unknown, so only a few more values are fetched than are
+                // known to fit.
                 missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
             if let found = entry.record {
@@ -81,7 +83,8 @@ struct PageMerge {
         return (cursors[index].partition, cursors[index].page.removeFirst())
     }
 
-    /// Returns `false` if a page is being prefetched.
+    /// Reads the next entries of every cursor that has run out. Returns `false` if some entries are still being
+    /// prefetched.
     private mutating func fillCursors() -> Bool {
         var isReady = true
         for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLast {

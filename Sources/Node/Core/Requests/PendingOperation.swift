@@ -6,7 +6,7 @@ struct PendingOperation {
     enum Stage: Equatable {
         /// No leader is known, or the leader temporarily rejected the operation.
         case waiting(retryAt: UInt64)
-        /// This node leads, and the reader pool is fetching the operation's records.
+        /// This node is the leader, and the reader pool is fetching the operation's records.
         case prefetching
         case atMachine
         case forwarded(NodeID)
@@ -57,13 +57,14 @@ struct PendingOperation {
     let origin: Origin
     var stage: Stage
     var lastRefusal: Refusal = .timeout
-    /// Whether it is waiting here, at its leader, for a flush on a nearly full disk.
+    /// Whether the operation is waiting on this node, its leader, for a flush on a nearly full disk.
     var awaitsFlush = false
     var quorumLostAt: UInt64?
     /// The time since which this node has known no reachable leader.
     var waitingSince: UInt64?
 
-    /// Replaces an outcome that could not reach the forwarding peer, which would otherwise wait until its timeout.
+    /// Returns the outcome to send to the forwarding peer. An outcome that could not reach the peer is replaced with a
+    /// rejection, because the peer would otherwise wait until its timeout.
     func deliverable(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool) -> Outcome
     {
         if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation {

@@ -2,7 +2,7 @@ import KVProtocols
 import KVStorage
 import NIOCore
 
-/// Work that waits for the reader pool. Within a partition it resumes in order of arrival.
+/// Work that waits for the reader pool. Within a partition, items resume in order of arrival.
 struct PrefetchQueue<Item> {
     private var queues: [PartitionID: CircularBuffer<(item: Item, fetches: [Fetch])>] = [:]
     private(set) var count = 0
@@ -37,7 +37,7 @@ struct PrefetchQueue<Item> {
         count = queues.values.reduce(0) { $0 + $1.count }
     }
 
-    /// Reads finish roughly in order, so the last one is checked first.
+    /// Whether the first item's reads have finished. Reads finish roughly in order, so the last read is checked first.
     private static func isReady(_ queue: CircularBuffer<(item: Item, fetches: [Fetch])>) -> Bool {
         queue.first?.fetches.reversed().allSatisfy(\.isDone) ?? false
     }

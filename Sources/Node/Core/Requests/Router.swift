@@ -28,7 +28,7 @@ struct Router {
         case wait
     }
 
-    /// Not a tuple, because large ones are copied through the runtime.
+    /// An operation and its outcome. It is not a tuple, because large tuples are copied through the Swift runtime.
     struct FinishedOperation {
         let operation: PendingOperation
         let outcome: Outcome
@@ -39,7 +39,7 @@ struct Router {
         }
     }
 
-    /// Clients cannot choose these numbers, so a cheap hash is safe.
+    /// An operation's ID as a dictionary key. Clients cannot choose these numbers, so a cheap hash is safe.
     private struct ID: Hashable {
         let number: UInt64
 
@@ -54,7 +54,7 @@ struct Router {
     private static let retryMilliseconds: UInt64 = 10
 
     private var operations: [ID: PendingOperation] = [:]
-    /// Operations without a reachable leader, in order of arrival. May list some that have ended.
+    /// The IDs of the operations without a reachable leader, in order of arrival. Some may have finished already.
     private(set) var waiting: [UInt64] = []
     /// The last known leader of each partition that has no replica here.
     private var hints: [NodeID?]
@@ -66,10 +66,10 @@ struct Router {
 
     subscript(id: UInt64) -> PendingOperation? { operations[ID(id)] }
 
-    /// In no particular order.
+    /// All pending operations, in no particular order.
     var all: some Sequence<PendingOperation> { operations.values }
 
-    /// Sorted, so that simulations are repeatable.
+    /// The IDs of the matching operations, sorted so that simulations are repeatable.
     func ids(where isIncluded: (PendingOperation) -> Bool) -> [UInt64] {
         operations.compactMap { isIncluded($0.value) ? $0.key.number : nil }.sorted()
     }
@@ -91,7 +91,8 @@ struct Router {
 
     mutating func note(leader: NodeID?, of partition: PartitionID) { hints[Int(partition.rawValue)] = leader }
 
-    /// For a partition without a local replica, tries the next replica as its leader.
+    /// Stops assuming that `node` is the partition's leader. For a partition without a local replica, the next replica
+    /// is tried instead.
     mutating func distrust(_ node: NodeID, _ partition: PartitionID, in view: some RoutingView) {
         guard Int(partition.rawValue) < hints.count, leader(of: partition, in: view) == node else { return }
         note(leader: Self.member(of: partition, after: node, in: view), of: partition)
@@ -186,7 +187,7 @@ struct Router {
         }
     }
 
-    /// Ends an operation that has timed out. If a machine has it, cancel it there first.
+    /// Fails an operation that has timed out. If a state machine has the operation, cancel it there first.
     mutating func expire(_ id: UInt64, in view: some RoutingView) -> FinishedOperation? {
         guard let operation = operations[ID(id)] else { return nil }
         switch operation.stage {
@@ -202,7 +203,8 @@ struct Router {
         }
     }
 
-    /// Ends an operation without its machine. The outcome of a write that may have been proposed is unknown.
+    /// Fails an operation without involving its state machine. The outcome of a write that may have been proposed is
+    /// unknown.
     mutating func abandon(_ id: UInt64, _ refusal: Refusal, in view: some RoutingView) -> FinishedOperation? {
         guard let pending = operations.removeValue(forKey: ID(id)) else { return nil }
         guard pending.operation.isWrite, pending.stage.mayBeProposed else {

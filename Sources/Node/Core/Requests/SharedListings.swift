@@ -3,13 +3,13 @@ import Synchronization
 
 /// Lets concurrent requests for the same page share one listing, for example when all watchers of a prefix get a reset.
 ///
-/// A request never uses the result of a listing that began before it, which could lack an acknowledged write. The
-/// requests that arrive during one listing share the next.
+/// A request never uses the result of a listing that began before the request arrived, because that result could lack
+/// an acknowledged write. The requests that arrive during one listing share the next listing.
 final class SharedListings: Sendable {
     private typealias Follower = CheckedContinuation<ListReply?, Never>
 
     private struct Line {
-        /// The listings that are running or waiting.
+        /// The number of listings that are running or waiting.
         var listings: Int = 0
         /// Delays the next listing until this task finishes or is cancelled.
         var gate: Task<Void, Never>?
@@ -47,7 +47,7 @@ final class SharedListings: Sendable {
         }
         let reply: ListReply = await list()
         leave(request)?.cancel()
-        // A cancelled listing gives up early, so its followers must list for themselves.
+        // A cancelled listing stops early, so the requests that share it must run their own listings.
         for follower in followers { follower.resume(returning: Task.isCancelled ? nil : reply) }
         return reply
     }
@@ -67,7 +67,7 @@ final class SharedListings: Sendable {
         }
     }
 
-    /// Returns the gate of the next listing.
+    /// Records that a listing has finished, and returns the gate of the next listing.
     private func leave(_ request: ListRequest) -> Task<Void, Never>? {
         lines.locked { lines in
             guard var line = lines[request] else { return nil }

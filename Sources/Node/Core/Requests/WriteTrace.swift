@@ -7,8 +7,8 @@ import Synchronization
 public struct WritePath: Hashable, Sendable {
     public struct Member: Hashable, Sendable {
         public var node: String
-        /// When the replica had the write on disk, in milliseconds after the write arrived; `nil` if it did not have it
-        /// yet.
+        /// When the replica had the write on disk, in milliseconds after the write arrived; `nil` if the replica had
+        /// not stored the write yet.
         public var onDisk: Double?
 
         public init(node: String, onDisk: Double?) {
@@ -17,7 +17,7 @@ public struct WritePath: Hashable, Sendable {
         }
     }
 
-    /// When a write quorum had the write.
+    /// When a write quorum had the write, in milliseconds after the write arrived.
     public var chosen: Double
     public var members: [Member]
 
@@ -30,8 +30,8 @@ public struct WritePath: Hashable, Sendable {
 /// The trace of one write. The core records the times, which are returned with the client's response.
 final class WriteTrace: Sendable {
     private struct State {
-        /// Covers all of the partition's writes, because the traced write may wait before it is proposed, so its
-        /// version is not known until it has an outcome.
+        /// When each replica stored each version. This covers all of the partition's writes: the traced write may wait
+        /// before it is proposed, so its version is not known until it has an outcome.
         var stored: [Version: [NodeID: UInt64]] = [:]
         var isOver = false
     }
@@ -57,7 +57,7 @@ final class WriteTrace: Sendable {
         }
     }
 
-    /// Ends the trace once the write has its outcome. Returns `nil` if this node did not lead its key.
+    /// Ends the trace once the write has its outcome. Returns `nil` if this node was not the key's leader.
     func end(_ outcome: Outcome) -> WritePath? {
         state.locked { state in
             state.isOver = true
@@ -94,7 +94,7 @@ final class WriteTraces {
     }
 
     func noteStored(_ partition: PartitionID, _ input: Input) {
-        // Otherwise every later message would be compared with writes that have already completed.
+        // Drop finished traces, or every later message would be compared with them.
         traced.removeAll(where: \.isOver)
         guard case .message(let node, let header, .accepted(let sequence)) = input else { return }
         let version = Version(ballot: header.ballot, sequence: sequence)

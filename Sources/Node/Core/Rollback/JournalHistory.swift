@@ -1,7 +1,8 @@
 import KVProtocols
 import KVPeers
 
-/// The most recent starts of a data directory, which show whether a journal position is part of its history.
+/// The most recent node starts on a data directory, which show whether a journal position is part of the directory's
+/// history.
 ///
 /// The current position alone is not enough: each start writes to the journal, so a restored copy eventually passes any
 /// position that a peer remembers.
@@ -14,11 +15,12 @@ struct JournalHistory: Codable, Equatable {
 
     static let maximumStarts = 64
 
-    /// Oldest first. Starts below cluster level 8 are missing.
+    /// The starts, oldest first. Starts below cluster level 8 are not recorded.
     private var starts: [Start] = []
     /// A mark that a peer remembered and this directory does not contain.
     var lost: JournalMark?
 
+    /// Records a start of the node.
     /// - Parameter found: the journal's position before this start wrote anything.
     mutating func recordStart(boot: UInt64, nonce: UInt64, found: UInt64) {
         starts = Array(starts.filter { $0.boot < boot }.suffix(Self.maximumStarts - 1))
@@ -34,7 +36,8 @@ struct JournalHistory: Codable, Equatable {
         }
     }
 
-    /// Returns `false` only if journal entries up to the mark have certainly been lost.
+    /// Whether the mark is part of this history. Returns `false` only if journal entries up to the mark have certainly
+    /// been lost.
     func contains(_ mark: JournalMark, durable: UInt64) -> Bool {
         if starts.contains(where: { $0.boot == mark.boot && $0.nonce != mark.nonce }) { return false }
         if let next = starts.first(where: { $0.boot > mark.boot }) { return mark.position <= next.found }

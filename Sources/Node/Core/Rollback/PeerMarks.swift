@@ -21,7 +21,8 @@ struct PeerMarks {
         if marks.updateValue(mark, forKey: mark.node) != mark { isDirty = true }
     }
 
-    /// Saves nothing while the storage is degraded, because the last free space is needed for deletes.
+    /// Saves the marks if they have changed. Saves nothing while the storage is degraded, because the last free space
+    /// is needed for deletes.
     mutating func save(in context: CoreContext, map: ClusterMap?, immediately: Bool) {
         guard isDirty, immediately || context.now >= saveAt, context.storage.degradation == nil, let map else { return }
         let nodes = Set(map.nodes.map(\.id))

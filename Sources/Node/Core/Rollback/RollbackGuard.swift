@@ -5,12 +5,12 @@ import Logging
 
 /// Detects, without a controller, that this node's data directory was restored from an older copy.
 ///
-/// Nodes announce their journal positions to each other. On each new link, a node is sent the position that the peer
-/// remembers, and looks for it in its own history. If it is missing, the node stops voting until the controller has
-/// assigned it a new ID or incarnation.
+/// Nodes announce their journal positions to each other. On each new link, the peer sends the position that it
+/// remembers for this node, and this node looks for that position in its own history. If the position is missing, the
+/// node stops voting until the controller has assigned it a new ID or incarnation.
 final class RollbackGuard {
     static let historyName = "journal_history"
-    /// In milliseconds.
+    /// The minimum time between two announcements to a peer, in milliseconds.
     private static let announceInterval: UInt64 = 1_000
     private static let queryInterval: UInt64 = 250
 
@@ -22,8 +22,8 @@ final class RollbackGuard {
     private var gate: StartGate
     /// The journal position at which this start was saved.
     private var startPosition: UInt64?
-    /// The last journal entry other than a save of the peers' marks. If those saves were announced, each would cause
-    /// another one on every peer, and an idle cluster would never stop writing.
+    /// The position of the last journal entry other than a save of the peers' marks. If those saves were announced,
+    /// each would cause another save on every peer, and an idle cluster would never stop writing.
     private var latestChange: UInt64 = 0
     private var seenPosition: UInt64 = 0
     private var announced: [NodeID: (mark: JournalMark, at: UInt64)] = [:]
@@ -50,7 +50,8 @@ final class RollbackGuard {
     var allowsSystemVotes: Bool { gate.allowsSystemVotes(among: cluster.map?.system?.everyone ?? [], now: context.now) }
     func welcome() { gate.welcome() }
 
-    /// Call before anything else is sent to the peer, which drops replication messages until it has the mark.
+    /// Sends a newly connected peer the mark that this node remembers for it. Call this before anything else is sent to
+    /// the peer, which drops replication messages until it has the mark.
     func connect(_ peer: NodeID) {
         announced[peer] = nil
         guard isEnabled else { return }
@@ -58,7 +59,7 @@ final class RollbackGuard {
         if !gate.isAccepted(by: peer) { peers.post(.journal(.query), to: peer) }
     }
 
-    /// Returns whether the message has revealed a rollback.
+    /// Handles a peer's message about journal marks. Returns whether the message has revealed a rollback.
     func receive(_ message: JournalMessage, from peer: NodeID) -> Bool {
         switch message {
         case .query:
@@ -116,7 +117,8 @@ final class RollbackGuard {
         startPosition = context.storage.appended
     }
 
-    /// The finding is saved even in a copy from before level 8: the peer's message proves that the level was raised.
+    /// Records and logs that this node was rolled back. The finding is saved even if the data directory is a copy from
+    /// before level 8: the peer's message proves that the level was raised.
     private func reject(lost mark: JournalMark, witness: NodeID) {
         history.lost = mark
         cluster.note(lost: mark)

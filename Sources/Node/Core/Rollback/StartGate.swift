@@ -3,13 +3,15 @@ import KVProtocols
 /// Keeps a restarted node from voting until its peers have had a chance to reveal a rollback. Times are in
 /// milliseconds.
 struct StartGate {
-    /// How long to wait for the remaining peers. Those that are running connect within a few round trips.
+    /// How long to wait for the remaining peers. Running peers connect within a few round trips.
     static let wait: UInt64 = 250
-    /// No client request depends on the system partition, so it can also wait for peers that are still starting.
+    /// The wait for the system partition. No client request depends on that partition, so it can also wait for peers
+    /// that are still starting.
     static let systemWait: UInt64 = 3_000
 
     private let startedAt: UInt64
-    /// A node that starts without a map has cast no votes, and below level 8 peers keep no marks.
+    /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below level 8
+    /// peers keep no marks.
     private let isExempt: Bool
     private let siblings: Set<NodeID>
     private var pending: Set<NodeID>
@@ -39,16 +41,18 @@ struct StartGate {
 
     func isAccepted(by peer: NodeID) -> Bool { accepted.contains(peer) }
 
-    /// Whether the node may start elections, which it can win alone if a quorum is a single replica.
+    /// Whether the node may start elections. This needs its own check, because the node can win an election alone if a
+    /// quorum is a single replica.
     func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
 
-    /// An additional condition for the system partition.
+    /// Whether the node may vote in the system partition. This condition applies in addition to `allowsVotes`.
     /// - Parameter replicas: the replicas of the system partition.
     func allowsSystemVotes(among replicas: @autoclosure () -> [NodeID], now: UInt64) -> Bool {
         isWelcome || pending.isDisjoint(with: replicas()) || now >= (firstAcceptedAt ?? now) + Self.systemWait
     }
 
-    /// The wait starts with the first response, so that it cannot run out while the node has no network.
+    /// Whether the node may exchange votes with the peer. The wait starts with the first response from a peer, so that
+    /// it cannot run out while the node has no network.
     func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {
         if isExempt { return true }
         guard accepted.contains(peer) else { return false }

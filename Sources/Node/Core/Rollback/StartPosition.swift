@@ -2,8 +2,8 @@
 /// remembers, the controller concludes that the data directory was rolled back.
 ///
 /// A start itself writes to the journal: the boot counter, and any activity while the controller is unreachable. With
-/// these writes, an old copy could pass the remembered position. The node therefore reports the position that it found
-/// in the data directory until the controller has accepted this start.
+/// these writes, an old copy could pass the remembered position. Until the controller has accepted this start, the node
+/// therefore reports the position that it found in the data directory.
 struct StartPosition: Sendable {
     /// The journal's position before this process wrote anything.
     let found: UInt64
@@ -11,6 +11,7 @@ struct StartPosition: Sendable {
 
     init(found: UInt64) { self.found = found }
 
+    /// The position to report.
     /// - Parameter durable: the journal's current position.
     func shown(_ durable: UInt64) -> UInt64 { isWelcome ? durable : found }
 

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The nodes of the cluster map, with any newer addresses that they have reported. Without these, nodes whose addresses
-/// all changed could not elect the controller that would publish the new addresses.
+/// The nodes of the cluster map, with any newer addresses that they have reported. Without the reported addresses,
+/// nodes whose addresses all changed could not elect the controller that would publish the new addresses.
 struct PeerAddressBook {
     private var listed: [NodeInfo] = []
     private var moved: [NodeID: NodeInfo] = [:]
@@ -22,7 +22,7 @@ struct PeerAddressBook {
         }
     }
 
-    /// Returns whether an address changed.
+    /// Records the peer address in a heartbeat. Returns whether the address changed.
     mutating func note(_ heartbeat: Heartbeat) -> Bool {
         guard heartbeat.cluster == cluster,
             var node = moved[heartbeat.node] ?? listed.first(where: { $0.id == heartbeat.node }),

@@ -34,6 +34,7 @@ struct SystemImage {
 
     init() {}
 
+    /// Loads the image from the node's metadata.
     /// - Parameter isExpected: whether the node's map has a system partition. A missing head then means lost promises.
     /// - Throws: `.damaged`, and the backend's errors.
     init(from storage: NodeStorage, isExpected: Bool) throws(StorageError) {

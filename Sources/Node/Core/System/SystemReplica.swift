@@ -20,7 +20,8 @@ final class SystemReplica {
     private var hasNews = false
     private var status = SystemStatus()
     private var publishedAt: UInt64 = 0
-    /// The source of the last heartbeat response. Nodes outside the partition have no other way to know the leader.
+    /// The node that sent the last heartbeat response. Nodes outside the system partition have no other way to know its
+    /// leader.
     private var responder: (node: NodeID, until: UInt64)?
 
     /// - Parameter onChange: called when the controller should get a heartbeat soon.
@@ -40,7 +41,8 @@ final class SystemReplica {
         if let map = cluster.map { install(map) }
     }
 
-    /// Unlike other partitions, this one stops at a recovery's fence, so that the old controller commits nothing more.
+    /// Whether this replica may vote. Unlike other partitions, the system partition stops at a recovery's fence, so
+    /// that the old controller commits nothing more.
     private var mayVote: Bool {
         context.storage.failure == nil && cluster.refusal == nil && machine.state.membership.epoch >= cluster.fence
     }
@@ -60,7 +62,8 @@ final class SystemReplica {
 
     // MARK: Inputs
 
-    /// Call before saving the map: at startup, a map with a system partition implies a stored replica.
+    /// Stores an empty replica if the map has a system partition and none is stored yet. Call this before saving the
+    /// map: at startup, a map with a system partition implies a stored replica.
     func prepare(for map: ClusterMap) {
         if map.system != nil, machine.state == .empty { turn.store.save(PartitionState.empty) }
     }
@@ -101,7 +104,7 @@ final class SystemReplica {
         responder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
     }
 
-    /// Calls `completion` once, within `SystemRequests.timeout`.
+    /// Runs a request of the controller. Calls `completion` once, within `SystemRequests.timeout`.
     func submit(_ request: SystemRequest, completion: @escaping (SystemResponse) -> Void) {
         guard case .readLocally(let number) = request else {
             return requests.add(request, now: context.now, completion: completion)

@@ -7,13 +7,13 @@ struct SystemRequests {
         let id: UInt64
         let request: SystemRequest
         let begunAt: UInt64
-        /// `nil` while the state machine has the request.
+        /// When to submit the request to the state machine; `nil` while the state machine has it.
         var dueAt: UInt64?
         let completion: (SystemResponse) -> Void
     }
 
     static let timeout: UInt64 = 4_000
-    /// Every membership change re-elects the leader, so a request waits this long for an election.
+    /// How long a request waits for an election, which follows every membership change.
     private static let electionTimeout: UInt64 = 500
 
     private var pending: [Pending] = []
@@ -26,7 +26,7 @@ struct SystemRequests {
         pending.append(Pending(id: lastID, request: request, begunAt: now, dueAt: now, completion: completion))
     }
 
-    /// The operations to start and to cancel.
+    /// Returns the state machine inputs that start due operations and cancel overdue ones.
     mutating func takeInputs(leadingBallot: Ballot?, now: UInt64) -> [Input] {
         var inputs: [Input] = []
         for (index, entry) in pending.enumerated().reversed() {

@@ -5,7 +5,8 @@ import Synchronization
 
 /// Shares the status of the system partition with other threads.
 final class SystemStatusBoard: Sendable {
-    /// After this many milliseconds without an update, the event loop is blocked and another node is being elected.
+    /// How many milliseconds a published status stays valid. After this long without an update, the event loop is
+    /// blocked and another node is being elected.
     private static let lifetime: UInt64 = 1_000
 
     private let clock: NodeClock

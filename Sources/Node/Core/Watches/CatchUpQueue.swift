@@ -16,7 +16,8 @@ struct CatchUpQueue {
 
     mutating func finish(_ watcher: Int, at node: NodeID) { lines[node]?.polling.remove(watcher) }
 
-    /// - Parameter poll: returns `nil` for a watcher that no longer needs a poll.
+    /// Returns the polls to send now, so that each leader has at most `concurrency` in flight.
+    /// - Parameter poll: builds a watcher's poll, or returns `nil` if the watcher no longer needs one.
     mutating func takePolls(concurrency: Int, _ poll: (Int, NodeID) -> WatchPoll?) -> [WatchPoll] {
         guard !lines.isEmpty else { return [] }
         var polls: [WatchPoll] = []

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Changes from one response of a leader. Watchers of the same keys share a batch, so its memory is counted once.
 final class ChangeBatch: Sendable {
-    /// The size of all batches that a node's watchers have not finished with.
+    /// The total size of the batches that a node's watchers still hold.
     final class Memory: Sendable {
         fileprivate let used = Atomic(0)
 
@@ -24,7 +24,7 @@ final class ChangeBatch: Sendable {
 
     deinit { memory.used.subtract(bytes, ordering: .relaxed) }
 
-    /// The changes that pass the test; `nil` if none does.
+    /// A batch with the changes that satisfy `isIncluded`; `nil` if there are none.
     func filter(_ isIncluded: (ChosenChange) -> Bool) -> ChangeBatch? {
         let kept: [ChosenChange] = changes.filter(isIncluded)
         return kept.isEmpty ? nil : kept.count == changes.count ? self : ChangeBatch(kept, in: memory)

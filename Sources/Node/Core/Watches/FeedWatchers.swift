@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// The watchers of one feed, indexed so that a change costs nothing for those that it does not match.
+/// The watchers of one feed, indexed so that a change costs nothing for the watchers that it does not match.
 final class FeedWatchers {
     private final class Group {
         var watchers: [Watcher] = []

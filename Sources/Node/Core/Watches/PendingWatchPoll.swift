@@ -7,8 +7,8 @@ final class PendingWatchPoll {
     /// Once a response reaches these limits, it takes no changes from further partitions.
     private static let maximumChanges: Int = 1_000
     private static let maximumBytes: Int = 1 << 20
-    /// A feed that polls again immediately gets this many milliseconds of changes in one response. Lock waiters watch
-    /// without values and get the shorter interval, because any delay slows a lock handover.
+    /// How long to gather changes into one response for a feed that polls again immediately. Lock waiters watch without
+    /// values and get the shorter interval, because any delay slows a lock handover.
     private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
 
     /// The positions up to which changes have been examined. They also advance past changes that do not match the
@@ -24,9 +24,9 @@ final class PendingWatchPoll {
     private var foundBytes: Int = 0
     private var lost: [PartitionID] = []
     private var unable: [PartitionID] = []
-    /// The indices in `partitions` of those on which the leader has not been able to report.
+    /// The indices in `partitions` for which the leader has not been able to report changes yet.
     private var unconfirmed: Set<Int> = []
-    /// The indices in `partitions` of those that must be examined again even without new changes.
+    /// The indices in `partitions` that must be examined again even without new changes.
     private var unfinished: Set<Int> = []
     private var isNew: Bool = true
     /// Whether a partition that had no position has received its first one.
@@ -45,7 +45,7 @@ final class PendingWatchPoll {
         places = Dictionary(zip(partitions.lazy.map(\.partition), 0...)) { $1 }
     }
 
-    /// Whether a response with these changes may have had no space for further ones.
+    /// Whether a response with these changes may have reached its size limit, so that more changes may follow.
     static func mayBeFull(_ changes: [ChosenChange]) -> Bool {
         changes.count >= maximumChanges || changes.reduce(0) { $0 + bytes(of: $1) } >= maximumBytes
     }

@@ -1,12 +1,13 @@
 import KVProtocols
 
-/// The encoded cursors that short watch IDs refer to, from this node's watches and those of its peers. They are kept in
-/// memory only, because a missing one merely causes a reset.
+/// The encoded cursors that short event IDs refer to, from this node's watches and those of its peers. They are kept in
+/// memory only, because a missing checkpoint merely causes a reset.
 ///
 /// The lowest byte of a checkpoint's number selects its pool: 0 for clients that may write, and otherwise a hash of the
 /// read-only token. The largest pool is evicted first, so a token that creates many checkpoints loses only its own.
 struct WatchCheckpoints {
-    /// Two generations approximate LRU eviction: open watches save their checkpoint again every few seconds.
+    /// A pool of checkpoints. Its two generations approximate LRU eviction, because open watches save their checkpoint
+    /// again every few seconds.
     private struct Pool {
         var recent: [UInt64: [UInt8]] = [:]
         var older: [UInt64: [UInt8]] = [:]
@@ -18,7 +19,7 @@ struct WatchCheckpoints {
         mutating func age() { self = Pool(older: recent, olderBytes: recentBytes) }
     }
 
-    /// Also bounds the number of entries, if they are tiny.
+    /// The bytes charged for each entry in addition to its cursor. This also bounds the number of tiny entries.
     private static let overhead: Int = 128
 
     private let poolBytes: Int
@@ -27,6 +28,7 @@ struct WatchCheckpoints {
     /// - Parameter maximumBytes: the limit for each pool. The limit for all pools together is twice as high.
     init(maximumBytes: Int = 32 << 20) { poolBytes = maximumBytes }
 
+    /// Returns a random checkpoint ID in the token's pool.
     /// - Parameter reader: the name of the token, if it is read-only.
     static func newID(reader: String?) -> UInt64 {
         let pool: UInt64 = reader.map { 1 + UInt64(CRC32C.checksum(Array($0.utf8))) % 255 } ?? 0

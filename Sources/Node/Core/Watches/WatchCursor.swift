@@ -38,7 +38,8 @@ public struct WatchCursor: Hashable, Sendable {
         return bytes
     }
 
-    /// The full cursor, or `nil` if the checkpoint does not belong to this one.
+    /// Fills in the missing versions from a saved checkpoint. Returns `nil` if the checkpoint has a different cluster
+    /// or partition count.
     func completed(from saved: WatchCursor) -> WatchCursor? {
         guard saved.cluster == cluster, saved.versions.count == versions.count else { return nil }
         var full = saved
@@ -62,7 +63,7 @@ public struct WatchCursor: Hashable, Sendable {
         return bytes
     }
 
-    /// Returns `nil` if the bytes are not a valid cursor.
+    /// Decodes a cursor. Returns `nil` if the bytes are not a valid cursor.
     public init?(bytes: [UInt8]) {
         var rest = bytes[...]
         guard let format = rest.popFirst().flatMap({ Format(rawValue: $0) }), rest.count >= 8 else { return nil }
@@ -84,7 +85,8 @@ public struct WatchCursor: Hashable, Sendable {
         guard format == .full || spread(&rest), rest.isEmpty else { return nil }
     }
 
-    /// Reads the end of the sparse format and moves the versions to their partitions. Returns whether it is valid.
+    /// Reads the trailer of the sparse format and moves the versions to their partitions. Returns whether the trailer
+    /// is valid.
     private mutating func spread(_ rest: inout ArraySlice<UInt8>) -> Bool {
         guard let id = WatchCursor.take(&rest), let count = WatchCursor.take(&rest), count <= 16_384 else {
             return false

@@ -1,7 +1,8 @@
 import KVProtocols
 import KVPeers
 
-/// Follows the changes of one scope with one poll for each leader, for any number of watchers. It never waits for them.
+/// Follows the changes of one scope with one poll for each leader, for any number of watchers. A feed never waits for
+/// its watchers.
 final class WatchFeed {
     /// How long a leader holds a poll while there are no changes.
     private static let waitMilliseconds: UInt32 = 2_000
@@ -22,10 +23,10 @@ final class WatchFeed {
     /// The leaders that need a new poll.
     private var due: Set<NodeID> = []
     private var generations: [NodeID: Int] = [:]
-    /// The leaders whose last response had no space for more changes.
+    /// The leaders whose last response reached its size limit.
     private var backlogged: Set<NodeID> = []
-    /// Whether the feed may end soon: a lock waiter leaves after one change. Its polls are then short, because a poll
-    /// cannot be withdrawn from its leader.
+    /// Whether the feed may end soon, as it does when a lock waiter leaves after one change. The feed's polls are then
+    /// short, because a poll cannot be withdrawn from its leader.
     private var mayEndSoon: Bool = false
 
     init(id: Int, scope: WatchScope, from cursor: WatchCursor) {
@@ -67,13 +68,13 @@ final class WatchFeed {
         }
     }
 
-    /// Whether a newer poll has replaced this one, and fetches its changes again.
+    /// Whether a newer poll has replaced `poll`. The newer poll fetches the same changes again.
     func hasReplaced(_ poll: WatchPoll) -> Bool {
         guard case .follow(_, let generation) = poll.purpose else { return false }
         return generation != generations[poll.node]
     }
 
-    /// Returns whether the feed has become current in a partition.
+    /// Applies a leader's response. Returns whether the feed has become current in a partition.
     func advance(by response: WatchPoll.Response, to poll: WatchPoll) -> Bool {
         // An unchanged cursor keeps its storage, which makes it cheap to compare.
         for (index, version) in response.reached where cursor.versions[index] != version {

@@ -14,19 +14,20 @@ final class WatchHub {
         var totalBytes: Int = 64 << 20
         /// The maximum number of concurrent polls by detached watchers to one leader.
         var catchUps: Int = 16
-        /// Watchers can share the core's event loop, where a long fan-out would delay requests and heartbeats.
+        /// The most watchers that one turn processes. Watchers can share the core's event loop, where a long fan-out
+        /// would delay requests and heartbeats.
         var watchersPerTurn: Int = 64
     }
 
     struct Work {
         var polls: [WatchPoll] = []
-        /// `nil` ends the watch, so that its client resumes at another node.
+        /// The delivery for each watcher. `nil` ends the watch, so that its client resumes on another node.
         var deliveries: [(watcher: Int, delivery: Watcher.Delivery?)] = []
     }
 
     /// The retry interval.
     private static let tickMilliseconds: UInt64 = 50
-    /// The watchers' heartbeats are spread over the ticks of a second.
+    /// The number of ticks in a second, over which the watchers' heartbeats are spread.
     private static let phases: Int = 20
     /// A new watcher gets no heartbeat for this long, so that its stream normally begins with the reset.
     private static let startMilliseconds: UInt64 = 500
@@ -43,7 +44,7 @@ final class WatchHub {
     private var retries: [Int] = []
     private var catchUps = CatchUpQueue()
     private var phases = [Set<Int>](repeating: [], count: WatchHub.phases)
-    /// For each feed, the partitions that it cannot follow because of a missing link.
+    /// For each feed, the partitions that the feed cannot follow because of a missing link.
     private var unreachable: [Int: Set<Int>] = [:]
     private var lastTick: UInt64 = 0
 
@@ -53,6 +54,7 @@ final class WatchHub {
     /// Whether another turn is due without a tick or a response.
     var hasBacklog: Bool { !pending.isEmpty }
 
+    /// Adds a watcher, and creates a feed for it if needed.
     /// - Parameter id: must never be reused.
     func join(_ id: Int, _ scope: WatchScope, from start: WatchCursor, now: UInt64) {
         let shared: WatchScope =
@@ -90,7 +92,8 @@ final class WatchHub {
         if watcher.hasNews(now: now) || watcher.awaitsFeed { pending.append(id) }
     }
 
-    /// - Parameter replies: the replies since the last turn. Every poll must get one, which is `nil` if the poll
+    /// Processes replies and pending watchers, and returns the polls to send and the deliveries to make.
+    /// - Parameter replies: the replies since the last turn. Every poll must get a reply, which is `nil` if the poll
     ///   failed.
     func turn(_ replies: [(poll: WatchPoll, reply: PeerReply?)], now: UInt64, routes: some WatchRoutes) -> Work {
         var work = Work()
@@ -164,7 +167,8 @@ final class WatchHub {
         let tick: UInt64 = now / Self.tickMilliseconds
         for passed in (lastTick + 1..<tick + 1).suffix(Self.phases) {
             let phase = Int(passed % UInt64(Self.phases))
-            // A watcher that has just had changes is due sooner, to report the position after them.
+            // A watcher that has just received changes gets its heartbeat sooner, to report the position after those
+            // changes.
             let early: [Int] = phases[(phase + Self.phases / 2) % Self.phases].filter {
                 watchers[$0]?.hadChanges == true
             }

@@ -4,7 +4,8 @@ internal import Synchronization
 
 /// Encodes the positions of one watch so that they fit in an HTTP header.
 package struct WatchIDs: Sendable {
-    /// The input of `WatchCursor.init(bytes:)`, and the length of the full cursor as a measure of the work.
+    /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cost` is the length of the full
+    /// cursor, as a measure of the encoding work.
     package typealias ID = (bytes: [UInt8], cost: Int)
 
     private let node: any NodeService
@@ -17,8 +18,8 @@ package struct WatchIDs: Sendable {
         self.reader = reader
     }
 
-    /// Must also be called every few seconds while the cursor is unchanged. O(partitions) for the first watcher that
-    /// reaches a position, and O(1) for the other watchers of its feed.
+    /// Encodes the position after a report. It must also be called every few seconds while the cursor is unchanged.
+    /// O(partitions) for the first watcher that reaches a position, and O(1) for the other watchers of its feed.
     package mutating func encode(positionAfter news: WatchReport) -> ID {
         guard let shared = news.ids else { return own.encode(news.cursor, reader: reader, on: node) }
         own = CursorEncoder()
@@ -28,17 +29,18 @@ package struct WatchIDs: Sendable {
     }
 }
 
-/// The encoders of one feed. Each read-only token has its own, because it has its own pool of checkpoints.
+/// The encoders of one feed. Each read-only token has its own encoder, because it has its own pool of checkpoints.
 final class SharedWatchIDs: Sendable {
     fileprivate let encoders = Mutex<[String?: CursorEncoder]>([:])
 }
 
-/// A cursor grows with the number of partitions. One that is too long is saved on a few nodes as a checkpoint, and the
-/// following IDs hold only the checkpoint's number and the partitions that have changed since.
+/// Encodes cursors, which grow with the number of partitions. A cursor that is too long is saved on a few nodes as a
+/// checkpoint, and the following IDs hold only the checkpoint's number and the partitions that have changed since.
 private struct CursorEncoder: Sendable {
-    /// 3 KiB in base64.
+    /// The longest encoded cursor: 3 KiB in base64.
     private static let maximumBytes = 2_304
-    /// Saving the checkpoint again keeps it from being evicted, and restores it on peers that have restarted.
+    /// How often the checkpoint is saved again. This keeps it from being evicted, and restores it on peers that have
+    /// restarted.
     private static let refreshMilliseconds: UInt64 = 5_000
 
     private var last: (cursor: WatchCursor, id: WatchIDs.ID)?

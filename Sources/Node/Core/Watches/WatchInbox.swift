@@ -86,7 +86,8 @@ final class WatchInbox: Sendable {
         return state.locked { exchange(&$0.events, with: []) }
     }
 
-    /// Returns whether the watch is already ready for its next delivery. Otherwise a `wait` event follows once it is.
+    /// Passes a delivery to the watch's shortcut or task. Returns whether the watch is already ready for its next
+    /// delivery. If not, a `wait` event follows when the watch becomes ready.
     func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
         if delivery.bytes <= WatchShortcut.maximumBytes, let shortcut = state.locked({ $0.open[id]?.shortcut }) {
             guard shortcut.loop.inEventLoop else {

@@ -7,7 +7,7 @@ struct WatchPoll: Sendable {
     enum Purpose: Sendable {
         /// Checks that the node leads partitions that a feed does not follow yet.
         case probe(feed: Int)
-        /// Waits for changes in the node's partitions. A later generation replaces it.
+        /// Waits for changes in the node's partitions. A poll of a later generation replaces this poll.
         case follow(feed: Int, generation: Int)
         /// Fetches the changes between a watcher's position and its feed's.
         case catchUp(watcher: Int)
@@ -33,7 +33,8 @@ struct WatchPoll: Sendable {
         .watch(partitions, prefix: scope.prefix, values: scope.values, waitMilliseconds: waitMilliseconds)
     }
 
-    /// - Parameter reply: `nil` if there was none in time.
+    /// Interprets the leader's reply.
+    /// - Parameter reply: `nil` if no reply arrived in time.
     func response(from reply: PeerReply?) -> Response {
         guard case .changes(let changes, let reached, let lost, let unable)? = reply else {
             return Response(misrouted: partitions.map(\.partition))

@@ -2,18 +2,19 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// The polls that are waiting on a leader for changes. Each gets one response, and its sender then polls again from the
-/// new position, so a slow watcher uses no memory here.
+/// The polls that are waiting on a leader for changes. Each poll gets one response, and its sender then polls again
+/// from the new position, so a slow watcher uses no memory here.
 struct WatchPollQueue {
-    /// Enough for all feeds of 50 nodes.
+    /// The maximum number of polls: enough for all feeds of 50 nodes.
     static let maximum: Int = 16_384
     /// How often deadlines are checked, and partitions that could not report are examined again.
     private static let sweepMilliseconds: UInt64 = 20
 
-    /// Returns the changes of a partition after a version, up to a limit; `nil` when this node has no replica of it.
+    /// Returns the changes of a partition after a version, up to a limit; `nil` if this node has no replica of the
+    /// partition.
     typealias ChangeLookup = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
 
-    /// Includes polls that have received their response since the last sweep.
+    /// All polls, including those that have received their response since the last sweep.
     private var waiting: [PendingWatchPoll] = []
     /// The polls that are new, or are gathering changes.
     private var active: [PendingWatchPoll] = []
@@ -24,7 +25,7 @@ struct WatchPollQueue {
     /// Whether a response is due within a few milliseconds.
     var isGathering: Bool { !active.isEmpty }
 
-    /// Also call this when the partition's leader may have changed.
+    /// Records that a partition has new changes. Also call this when the partition's leader may have changed.
     mutating func note(changesIn partition: PartitionID) {
         if !waiting.isEmpty { news.insert(partition) }
     }
@@ -35,7 +36,8 @@ struct WatchPollQueue {
         active.append(watch)
     }
 
-    /// Call at the end of each turn. Costs nothing without watchers, and little while nothing changes.
+    /// Collects new changes, and responds to the polls that are due. Call it at the end of each turn. Costs nothing
+    /// without watchers, and little while nothing changes.
     mutating func tell(now: UInt64, _ look: ChangeLookup) {
         guard !waiting.isEmpty else { return }
         let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds
@@ -57,9 +59,9 @@ struct WatchPollQueue {
     }
 }
 
-/// A partition's new changes. They are read once, because its polls nearly always wait at the same position.
+/// A partition's new changes. They are read once for all polls, which nearly always wait at the same position.
 struct PartitionChanges {
     let partition: PartitionID
-    /// The changes of all keys.
+    /// The cached changes of all keys, and the version that they follow.
     var known: (after: Version?, changes: Changes?)?
 }

@@ -9,13 +9,13 @@ import KVPeers
 /// - *Detached*, because it is new or its queue was full: it ignores the feed and polls the leader itself.
 /// - *Ahead*, after such a poll has overtaken the feed: it takes only the feed's later changes.
 final class Watcher {
-    /// Everything since the previous delivery.
+    /// The changes and the new state since the previous delivery.
     struct Delivery: Sendable {
         let batches: [ChangeBatch]
         let bytes: Int
         /// The position before the batches.
         let start: WatchCursor
-        /// The state after the batches.
+        /// A report without changes that holds the state after the batches.
         let news: WatchReport
 
         /// The whole delivery as one report.
@@ -26,7 +26,7 @@ final class Watcher {
         }
     }
 
-    /// A reset waits this long for the remaining partitions, so that the client usually lists the keys only once.
+    /// How long a reset waits for the remaining partitions, so that the client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any real position sooner, but leaders
     /// before 0.5.0 echo a position that they have not checked yet.
@@ -37,9 +37,9 @@ final class Watcher {
     let feed: WatchFeed
     let partitions: Range<Int>
     let joinedAt: UInt64
-    /// Whether its client has finished with the previous delivery.
+    /// Whether the watcher's client has finished with the previous delivery, and is waiting for the next.
     var isWaiting: Bool = false
-    /// Whether it needs a delivery even without changes, for a heartbeat.
+    /// Whether a heartbeat is due, so that the watcher needs a delivery even without changes.
     var isDue: Bool = false
     private(set) var queuedBytes: Int = 0
     private(set) var hadChanges: Bool = false
@@ -49,8 +49,8 @@ final class Watcher {
     /// The time since which a reset is pending, and the position before the missing changes. No client may resume
     /// beyond that position.
     private var gap: (since: UInt64, cursor: WatchCursor)?
-    /// The partitions with missing changes. Their later changes would show a state that never existed, so they are
-    /// left to the listing after the reset.
+    /// The partitions with missing changes. Later changes in these partitions would show a state that never existed, so
+    /// they are dropped; the listing after the reset covers them.
     private var broken: Set<Int> = []
     private var wasBehind: Bool = true
     private var delivered: WatchCursor
@@ -62,7 +62,8 @@ final class Watcher {
         joinedAt = now
         delivered = start
         partitions = scope.partitions(of: start.versions.count)
-        // Only a poll sent after the watcher joined proves that it is current, even if it has the feed's position.
+        // Only a poll sent after the watcher joined proves that the watcher is current, even if it has the feed's
+        // position.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
             detached[index] = .some(start.versions[index])
         }
@@ -117,7 +118,8 @@ final class Watcher {
         enqueue(unseen)
     }
 
-    /// Skips a batch by detaching, which leaves its changes on the leader until the queue has space for them.
+    /// Skips a batch by detaching. The leader keeps the batch's changes, and the watcher fetches them when its queue
+    /// has space.
     func skip(_ batch: ChangeBatch) {
         guard detached.count < partitions.count else { return }
         for change in batch.changes { detach(partition(of: change)) }
@@ -130,7 +132,7 @@ final class Watcher {
 
     // MARK: Catching up
 
-    /// Attaches the watcher in the partitions where the feed has caught up with it.
+    /// Attaches the watcher in the partitions where the feed has caught up with the watcher.
     func settle(now: UInt64) {
         guard !isAttached else { return }
         for (index, own) in ahead {
@@ -144,7 +146,7 @@ final class Watcher {
         if ahead.isEmpty { ahead = [:] }
     }
 
-    /// The leaders that the watcher needs to poll. It relies on the feed to find them.
+    /// The leaders that the watcher needs to poll. The watcher relies on its feed to find them.
     var leadersToPoll: [NodeID] { detached.isEmpty ? [] : Set(detached.keys.compactMap { feed.leaders[$0] }).sorted() }
 
     func catchUpPoll(to node: NodeID) -> WatchPoll? {
@@ -155,7 +157,7 @@ final class Watcher {
             partitions: led.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
     }
 
-    /// Returns whether the response made any progress.
+    /// Applies the response to a catch-up poll. Returns whether the watcher made any progress.
     func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.Memory, now: UInt64) -> Bool {
         // After a leader change, another poll may have fetched the same changes.
         guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }
