@@ -3,15 +3,16 @@ import KVProtocols
 /// Code that runs at a partition's leader and serves opaque requests with ordinary operations. A node creates it when
 /// the first request of a leadership arrives. All calls are on the node's event loop, and must not block.
 package protocol PartitionApplication: AnyObject {
+    /// Handles a request.
     /// - Parameter isLocal: whether the request comes from this node.
-    /// - Parameter reply: must be called once.
+    /// - Parameter reply: must be called exactly once.
     func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void)
-    /// Called after requests or outcomes have arrived, and at least every 50 ms. Only here, and after offloaded work,
-    /// may the application submit operations.
+    /// Called after requests or outcomes have arrived, and at least every 50 ms. The application may submit operations
+    /// only in this method and after offloaded work.
     func advance()
     /// Whether a planned leadership transfer should be delayed briefly, as of the last `advance`.
     var delaysHandOver: Bool { get }
-    /// The leadership has ended. Later operations are rejected.
+    /// Called when the leadership has ended. Later operations are rejected.
     func stop()
 }
 
@@ -37,11 +38,12 @@ package enum ApplicationReply: Hashable, Sendable {
     case unsupported
 }
 
-/// Reads a replica directly. It may be stale, so results must be confirmed by an operation.
+/// Reads a replica directly. The replica may be stale, so results must be confirmed by an operation.
 package protocol PartitionReader: AnyObject {
-    /// Monotonic, and current even within a turn.
+    /// The time of a monotonic clock, which advances even within a turn.
     var milliseconds: UInt64 { get }
-    /// The records of the first keys: at least one, and further ones up to 4 MiB. An unreadable record is `nil`.
+    /// Returns the records of a prefix of `keys`: at least one record, and further records up to a total of 4 MiB. An
+    /// unreadable record is `nil`.
     /// - Throws: if the node is stopping.
     func read(_ keys: [Key]) throws -> [Record?]
     /// One page of live keys, and the last key examined (`nil` at the end). Returns `nil` if a record is unreadable.
@@ -58,7 +60,7 @@ package protocol ApplicationHost: AnyObject {
     /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
     var areReadsSlow: Bool { get }
-    /// The cluster level, as far as the node knows.
+    /// The cluster level that the node last learned.
     var level: Int { get }
     /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
     var acceptsReclaimNotes: Bool { get }
@@ -69,10 +71,11 @@ package protocol ApplicationHost: AnyObject {
     func holds(_ key: Key) -> Bool
     /// Runs an operation under this leadership only. `completion` may be called before this returns.
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void)
-    /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. The application
-    /// must not touch the state that `work` uses in between. If no thread can be started, only `completion` is called.
-    /// - Returns: a function that cancels `work` by making its reads throw. Reading no keys is a cheap way to check for
-    ///   that.
+    /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. Until
+    /// `completion` runs, the application must not touch the state that `work` uses. If no thread can be started, only
+    /// `completion` is called.
+    /// - Returns: a function that cancels `work` by making its reads throw. Reading an empty list of keys is a cheap
+    ///   way to check for cancellation.
     @discardableResult
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void
 
@@ -80,17 +83,18 @@ package protocol ApplicationHost: AnyObject {
     /// expiry. The clock resumes after `releaseExpiry`, or after a few seconds.
     func holdExpiry(of prefix: [UInt8])
     func releaseExpiry(of prefix: [UInt8])
-    /// The keys with this leading hash tag, including its braces, that have expired under this node's leadership since
-    /// the last call. They are kept for a few seconds.
+    /// Removes and returns the expirations, under this node's leadership and since the last call, of the keys that
+    /// start with this hash tag. `tag` includes the braces. Expirations are kept for a few seconds.
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
-    /// Increases whenever the node has no memory to keep an expiration, regardless of its tag.
+    /// A counter that increases whenever the node drops an expiration for lack of memory, regardless of its tag.
     var droppedExpirations: UInt64 { get }
 
-    /// Whether the leadership is about to end as planned. It rejects new operations, but may yet continue.
+    /// Whether the leader plans to step down. It rejects new operations, but may still cancel the plan and continue.
     var isClosing: Bool { get }
-    /// Set in `PartitionApplication.stop`, unless a key may still expire under this leadership.
+    /// Identifies this leadership once it has ended. It is set during `PartitionApplication.stop`, unless a key may
+    /// still expire under this leadership.
     var end: LeadershipEnd? { get }
-    /// Whether no other leader has committed anything since `end`, and this one has kept all its expirations for the
-    /// application. `nil` while replicas have yet to respond.
+    /// Whether no other leader has committed anything since `end`, and this leader has kept all its expirations for the
+    /// application. The result is `nil` while it depends on replicas that have not responded yet.
     func directlyFollows(_ end: LeadershipEnd) -> Bool?
 }

@@ -12,11 +12,12 @@ public struct BackupCursor: Hashable, Sendable {
         self.offset = offset
     }
 
-    /// Starts a scan for a client with write permission. No scan has this name, so a leader of an older release
-    /// replies `.lost`.
+    /// The cursor that starts a scan for a client with write permission. No scan has this ID, so a leader of an older
+    /// release replies `.lost`.
     package static let writerStart = BackupCursor(scan: .zero, offset: 0)
 
-    /// Starts a scan for a read-only token, which the offset identifies. Otherwise like `writerStart`.
+    /// The cursor that starts a scan for a read-only token. Its offset identifies the token; otherwise it is like
+    /// `writerStart`.
     package static func readerStart(token: String) -> BackupCursor {
         BackupCursor(
             scan: .zero, offset: token.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 } | 1)
@@ -27,15 +28,16 @@ public struct BackupCursor: Hashable, Sendable {
 
 /// Requests the next records of a partition's point-in-time scan. Repeating a request is harmless.
 public struct BackupRequest: Hashable, Sendable {
-    /// Chosen at random by the client for each attempt, so that a repeated first request starts no second scan.
+    /// A random ID that the client picks for each attempt, so that a repeated first request does not start a second
+    /// scan.
     public var id: UInt64
     public var prefix: [UInt8]
-    /// `nil` starts the scan.
+    /// The position at which to continue; `nil` starts the scan.
     public var cursor: BackupCursor?
     /// The number of records that the client has received, which the leader may discard.
     public var acknowledged: UInt64
 
-    /// Acknowledges all records before `cursor`.
+    /// Creates a request that acknowledges all records before `cursor`.
     public init(id: UInt64, prefix: [UInt8], cursor: BackupCursor?) {
         self.id = id
         self.prefix = prefix
@@ -45,10 +47,10 @@ public struct BackupRequest: Hashable, Sendable {
 }
 
 public struct BackupReply: Hashable, Sendable {
-    /// The raw values are part of the peer protocol.
+    /// The state of the scan. The raw values are part of the peer protocol.
     public enum State: UInt8, Sendable, CaseIterable {
         case scanning = 1
-        /// No records follow these. The client must acknowledge them.
+        /// This reply has the last records. The client must acknowledge them.
         case scanned = 2
         /// All records are acknowledged. They are valid once the same leader has passed a barrier.
         case complete = 3
@@ -64,7 +66,7 @@ public struct BackupReply: Hashable, Sendable {
     }
 
     public var state: State
-    /// In no particular order. A scan returns each key at most once.
+    /// The next records, in no particular order. A scan returns each key at most once.
     public var records: [KeyRecord]
     /// The position after `records`; `nil` without a scan.
     public var next: BackupCursor?

@@ -11,14 +11,16 @@ public enum Operation: Hashable, Sendable {
     case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
     /// Returns `.passed` once this leader has been confirmed after the operation arrived, and all earlier proposals are
-    /// chosen. This proves that the records in its store at that moment were the newest. Rejected with `.electing`
-    /// until every key is known.
+    /// chosen. This proves that the records in the leader's store at that moment were the newest. A barrier is rejected
+    /// with `.electing` until every key is known.
     case barrier
 
-    /// The speed that timeouts allow for: a large write crosses two links, which may be as slow as 10 Mbit/s.
+    /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as 10
+    /// Mbit/s.
     package static let slowestBytesPerMillisecond = 500
 
-    /// As the `expiresAt` of a put, keeps the expiry of the replaced value, if any. Since level 10.
+    /// A special `expiresAt` for a put, which keeps the expiry of the replaced value, if any. Requires cluster level
+    /// 10.
     @inlinable public static var keptExpiry: UInt64 { .max }
 
     /// Whether the operation may change data. If so, a lost response makes its outcome unknown.
@@ -30,7 +32,7 @@ public enum Operation: Hashable, Sendable {
         }
     }
 
-    /// Whether the operation frees space, so that it is accepted when little is left.
+    /// Whether the operation frees disk space, so that it is accepted even if the disk is nearly full.
     @inlinable public var freesSpace: Bool {
         switch self {
         case .delete: true
@@ -39,7 +41,7 @@ public enum Operation: Hashable, Sendable {
         }
     }
 
-    /// The operation's key, or the first of a transaction's; `nil` for a barrier.
+    /// The operation's key, or a transaction's first key; `nil` for a barrier.
     @inlinable public var key: Key? {
         switch self {
         case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _): key
@@ -48,7 +50,7 @@ public enum Operation: Hashable, Sendable {
         }
     }
 
-    /// All keys that the operation names.
+    /// All keys of the operation.
     @inlinable public var keys: [Key] {
         if case .transaction(let transaction) = self { transaction.keys } else { key.map { [$0] } ?? [] }
     }
@@ -61,15 +63,16 @@ public enum Condition: Hashable, Sendable {
     case present
     /// The key has no value (`If-None-Match: *`).
     case absent
-    /// The key has a value of one of these versions (`If-Match: "…"`).
+    /// The key has a value with one of these versions (`If-Match: "…"`).
     case version([Version])
-    /// The key has a value of this version. If the put leaves the value unchanged, watchers are not notified. Since
-    /// level 10.
+    /// The key has a value with this version. If the put leaves the value unchanged, watchers are not notified.
+    /// Requires cluster level 10.
     case renewal(Version)
 }
 
 extension Condition {
-    /// - Parameter version: the version of the key's value; `nil` if it has no value, or an expired one.
+    /// Whether the condition holds.
+    /// - Parameter version: the version of the key's value; `nil` if the key has no value, or an expired one.
     @inlinable public func holds(for version: Version?) -> Bool {
         switch self {
         case .none: true
@@ -91,8 +94,8 @@ public enum Outcome: Hashable, Sendable {
     case passed
     /// The write is durable on `acks` members, of which `required` were needed; `value` is the result of an increment.
     case written(Version, acks: Int, required: Int, value: Int64?)
-    /// Whether all tests held, and the outcomes of the branch that ran. Its writes are chosen: the transaction record
-    /// is durable on a write quorum.
+    /// Whether all tests held, and the outcomes of the branch that ran. That branch's writes are chosen, because the
+    /// transaction record is durable on a write quorum.
     case transacted(Bool, [Outcome])
     /// Nothing was written: the condition does not hold for the current version (`nil`: the key has no value).
     case conditionFailed(current: Version?)

@@ -1,10 +1,11 @@
 import KVProtocols
 
-/// A small record in which an application notes the records that it has to delete. A full disk accepts it like a
-/// delete, because without it the space could not be freed after a failover. Its key has `!r` after a leading hash tag.
+/// A small record in which an application lists the records that it has to delete. A full disk accepts such a note like
+/// a delete, because without the note the space could not be freed after a failover. A note's key has `!r` after a
+/// leading hash tag.
 public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
-    /// The note named `!root` can have a bit for each of the writes of the largest request.
+    /// The size limit of the note named `!root`, which can have one bit for each write of the largest request.
     private static let maximumRootBytes: Int = 64 << 10
     private static let maximumPauseBytes: Int = 64
 

@@ -18,7 +18,8 @@ public struct Transaction: Hashable, Sendable {
             self.expectation = expectation
         }
 
-        /// - Parameter live: the key's record; `nil` when it has no value, or an expired one.
+        /// Whether the test holds.
+        /// - Parameter live: the key's record; `nil` if the key has no value, or an expired one.
         @inlinable public func holds(for live: Record?) -> Bool {
             switch expectation {
             case .value(let value): live?.value == value
@@ -33,18 +34,19 @@ public struct Transaction: Hashable, Sendable {
     public static let maximumReadBytes = 4 << 20
 
     public let tests: [Test]
-    /// Gets, puts, deletes and increments without conditions; at most one get and one write of each key.
+    /// The operations to apply if every test holds: gets, puts, deletes and increments without conditions. Each key may
+    /// have at most one get and one write.
     public let then: [Operation]
     public let otherwise: [Operation]
-    /// All keys that the transaction names, in ascending order and without duplicates.
+    /// All keys of the transaction, in ascending order and without duplicates.
     public let keys: [Key]
-    /// Those of `keys` on which the outcome depends. The remaining keys are only overwritten.
+    /// The keys on which the outcome depends. The rest of `keys` are only overwritten.
     package let inputKeys: [Key]
-    /// A stricter limit than `maximumReadBytes`, which also applies to a single value. The sender sets it to the memory
-    /// that it has reserved for the response. Must be `nil` below `ClusterLevel.transactionLimits`.
+    /// An optional limit that is stricter than `maximumReadBytes` and also applies to a single value. The sender sets
+    /// it to the memory that it has reserved for the response. Must be `nil` below `ClusterLevel.transactionLimits`.
     public var readLimit: UInt32?
-    /// Set by an application whose puts only rewrite records from which it has removed data, so that a full disk may
-    /// accept them. It is never sent to another node.
+    /// Whether the puts only rewrite records from which an application has removed data, so that a full disk may accept
+    /// them. This flag is never sent to another node.
     package var isRemoval = false
 
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {

@@ -20,14 +20,15 @@ struct Leadership: Sendable {
     var succession: (round: UInt64, at: UInt64)?
 
     var proposals = Proposals()
-    /// The expired records whose tombstones are not committed yet, by sequence number. They affect no decision.
+    /// The expired records whose tombstones are not committed yet, by sequence number. No protocol decision depends on
+    /// them.
     var expirations: [UInt64: Expiration] = [:]
     var waiters = WaitingOperations()
     var reservation = KeyReservation()
     var confirmation: Confirmation
     var routing = RoundRouting()
 
-    // The state for learning keys.
+    // The state for learning each key's chosen record.
     /// This node's digest at the time of its own promise, before any write of this ballot.
     let digestBefore: PartitionDigest
     var knownKeys = KnownKeys()
@@ -48,7 +49,7 @@ struct Leadership: Sendable {
 
     // Tombstones to be purged.
     var tombstones = TombstoneQueue()
-    /// No tombstone with a higher version has been purged.
+    /// An upper bound for the versions of all purged tombstones.
     var purgedUpTo: Version
     var tombstonesAskedAt: UInt64
     var search = TombstoneSearch()
@@ -87,8 +88,7 @@ struct Leadership: Sendable {
         let deadline: UInt64
     }
 
-    /// Whether this leadership is closing and all its proposals are chosen. From then on, the leader sends nothing
-    /// more.
+    /// Whether this leadership is closing and all its proposals are chosen. A drained leader sends no further messages.
     var isDrained: Bool { closing != nil && proposals.unchosen == 0 }
 
     var isComplete: Bool { knownKeys.isComplete }
@@ -117,8 +117,8 @@ struct Leadership: Sendable {
             queryResponded(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
             copied(key, version, by: index, of: &replica, in: &turn)
-            // Acknowledging a copy of this leader's own write also acknowledges the proposal, which is still in flight
-            // to that member.
+            // If the copy is this leader's own write, the acknowledgement also counts for the write's proposal, which
+            // is still in flight to that member.
             if version.ballot == ballot { accepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
             peers[index].resendWindow.responded()

@@ -6,7 +6,8 @@ public enum Input: Sendable {
     /// A client's operation. `id` identifies it in `Output.replies`; `wallMilliseconds`, since 1970, is used for expiry
     /// only.
     case operation(id: UInt64, Operation, wallMilliseconds: UInt64)
-    /// These operations have timed out, and must get a response now. O(waiting operations) for any number of them.
+    /// These operations have timed out, and must get a response now. Cost: O(waiting operations), however many are
+    /// cancelled.
     case cancelAll(Set<UInt64>)
     /// A membership from a cluster map.
     case membership(Membership)
@@ -26,7 +27,7 @@ public enum Input: Sendable {
     case corrupt
     /// Schedules a comparison of all records with the digest; see `PartitionMachine.integrityWork`.
     case beginIntegrityCheck(isUrgent: Bool)
-    /// There is time for one scan of at most 16 times `MachineSettings.rangeKeys` keys.
+    /// Runs one integrity scan, of at most 16 times `MachineSettings.rangeKeys` keys.
     case continueIntegrityCheck
     /// Reads that an earlier step had to skip are ready; see `ReplicaStore.prefetch`.
     case prefetched
@@ -34,8 +35,8 @@ public enum Input: Sendable {
     case disk(isFull: Bool)
     /// The nodes that are shutting down, possibly including this one. Such a node leads only if no other can.
     case leaving([NodeID])
-    /// Whether this leader may begin to repair a member, which is allowed by default. A repair in progress continues.
-    /// `isCalm` means that no client currently needs the node, so more copies may be in flight.
+    /// Sets whether this leader may begin to repair a member, which is allowed by default. A repair in progress
+    /// continues. `isCalm` means that no client currently needs the node, so more copies may be in flight.
     case repair(isAllowed: Bool, isCalm: Bool)
     /// Time has passed. Must be delivered at least every 50 ms.
     case tick
@@ -71,7 +72,7 @@ public struct Turn<Store: ReplicaStore> {
     /// Responds to a client.
     mutating func respond(_ operation: UInt64, _ outcome: Outcome) {
         if outcome.isLargeRead {
-            // One confirmation can release thousands of reads in one step.
+            // The total size is limited, because one confirmation can release thousands of reads in one step.
             guard output.readBytes < Output.maximumReadBytes else { return respond(operation, .refused(.overloaded)) }
             output.readBytes += outcome.valueBytes
         }
@@ -83,8 +84,8 @@ public struct Turn<Store: ReplicaStore> {
 public struct Output: Sendable {
     /// Messages that may be sent immediately.
     public var now: [Outgoing] = []
-    /// Messages that may be sent only once everything staged in the store up to the end of this step is durable. The
-    /// same applies to delivering those that are addressed to the machine's own node.
+    /// Messages that may be sent only once everything staged in the store up to the end of this step is durable.
+    /// Messages to the machine's own node must wait in the same way.
     public var afterPersist: [Outgoing] = []
     /// Responses to clients, to be sent immediately.
     public var replies: [Reply] = []
@@ -97,7 +98,7 @@ public struct Output: Sendable {
     public var statusChanged = false
     /// Set when there are changes to report to watchers of the partition.
     public var hasNews = false
-    /// Set when the step's `applied` messages are not urgent.
+    /// Set when the step's `applied` messages are not urgent, so that the sync that they wait for may be delayed.
     public var mayWait: Bool = false
 
     public struct Reply: Hashable, Sendable {
@@ -125,7 +126,7 @@ public struct Output: Sendable {
     }
 }
 
-/// The machine's timeouts and limits, from which all others are derived. Times are in milliseconds.
+/// The machine's base timeouts and limits, from which it derives the rest. Times are in milliseconds.
 public struct MachineSettings: Hashable, Sendable {
     /// The interval of a leader's heartbeats to its members.
     public var beacon: UInt64 = 150
@@ -141,10 +142,10 @@ public struct MachineSettings: Hashable, Sendable {
     public var maximumTail = 1_024
     /// The most keys that are settled or copied concurrently during a sync.
     public var syncWindow = 128
-    /// The most unacknowledged copies for one member under repair. The next keys are examined once half of them are
-    /// acknowledged.
+    /// The most unacknowledged copies for one member under repair. The leader examines the next keys once half of the
+    /// copies are acknowledged.
     public var repairWindow = 32
-    /// How many times larger that window is while no client would wait behind the copies.
+    /// The factor by which `repairWindow` grows while no client would wait behind the copies.
     public var calmRepairFactor = 32
     /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
     /// those keys.
@@ -153,16 +154,18 @@ public struct MachineSettings: Hashable, Sendable {
     public var rangeKeys = 64
     /// The number of versions that one operation claims per confirmation round.
     public var claimKeys: Int = 1_024
-    /// A transaction waits while those in flight have this many bytes, because one record lists all of them.
+    /// The size limit of the transactions in flight, in bytes. At the limit, further transactions wait, because one
+    /// transaction record lists all transactions in flight.
     package var transactionBytes = 4 << 20
 
     public init() {}
 
-    /// Settings for a node in a cluster with this many partitions. With fewer partitions, a member may be down for
-    /// longer without needing a walk afterwards.
+    /// Creates the settings for a node in a cluster with this many partitions. With fewer partitions, a member may be
+    /// down for longer without needing a walk afterwards.
     ///
-    /// Up to 1,024 partitions keep 131,072 changes in total, and up to three times as many around a mark, at about 130
-    /// bytes of memory each if keys are short. With more partitions, each one keeps 128.
+    /// With up to 1,024 partitions, a node keeps 131,072 recent changes in total, or up to three times as many around a
+    /// `RecentChanges.Mark`. Each change takes about 130 bytes of memory if keys are short. With more partitions, each
+    /// partition keeps 128 changes.
     public init(partitions: Int) {
         recentChanges = min(2_048, max(128, (1 << 17) / max(1, partitions)))
     }

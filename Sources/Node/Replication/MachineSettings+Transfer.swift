@@ -1,5 +1,5 @@
 extension MachineSettings {
-    /// The bytes that a slow network and a busy disk handle in a millisecond.
+    /// The assumed throughput of a slow network and a busy disk.
     private static let bytesPerMillisecond = 8 << 10
 
     /// How long to wait for the response to a message with this many bytes of values before resending it. An open

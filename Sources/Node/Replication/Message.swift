@@ -20,16 +20,18 @@ public struct Header: Hashable, Sendable {
 /// The messages between the machines of one partition. Any message may be lost, repeated, delayed or reordered.
 public enum Message: Hashable, Sendable {
     // Messages from a candidate, and their responses.
-    /// Polls for a promise without changing any state. It precedes raising a ballot, so that a poorly connected node
-    /// does not disrupt a working leader. `polite` means that the leader itself agreed to transfer leadership.
+    /// Requests a pre-vote, which changes no state. A candidate sends this before raising its ballot, so that a poorly
+    /// connected node does not disrupt a working leader. `polite` means that the leader itself agreed to transfer
+    /// leadership.
     case preVote(Membership, polite: Bool)
-    /// Also accompanies a promise that is slow to transmit.
+    /// Grants a pre-vote. It is also sent with a promise that is slow to transmit, so that the candidate keeps waiting.
     case preVoteGranted
     /// Requests a promise to reject lower ballots.
     case prepare(Membership, polite: Bool)
     /// The promise is durable. The digest covers the member's records at this moment.
     case promised(PartitionDigest, Found<Register>)
-    /// Follows a promise: the last leader that the member followed, and its change log if the member was that leader.
+    /// Sent after a promise. Contains the ballot of the last leader that the member followed, and that leader's change
+    /// log if the member itself was that leader.
     case predecessor(Ballot, ChangeHistory?)
 
     // Messages from a leader to members, and their responses.
@@ -39,8 +41,8 @@ public enum Message: Hashable, Sendable {
     case register(Register)
     /// The record with this sequence number of the header's ballot is durable.
     case accepted(sequence: UInt64)
-    /// Like an `accept` for each of these sequence numbers, whose records are listed in the member's transaction
-    /// record. With `mayWait`, no client waits for them, so they may share a later sync.
+    /// Equivalent to an `accept` for each of these sequence numbers. The member takes the records from its transaction
+    /// record. With `mayWait`, no client waits for the records, so they may share a later sync.
     case apply(Range<UInt64>, mayWait: Bool)
     /// Like an `accepted` for each of these sequence numbers.
     case applied(Range<UInt64>)
@@ -68,7 +70,7 @@ public enum Message: Hashable, Sendable {
     case walk(round: UInt64, buckets: UInt64, after: Key?)
     case walked(round: UInt64, WalkPage)
     /// Requests the member's versions of `keys`, and of the keys that it changed most recently in these buckets. With
-    /// `asPromised`, they are the versions that it had when it promised the header's ballot.
+    /// `asPromised`, the member reports the versions that it had when it promised the header's ballot.
     case recentVersions(round: UInt64, buckets: UInt64, asPromised: Bool, keys: [Key])
     /// The requested versions; `nil` if the member no longer knows them.
     case recentVersionsFound(round: UInt64, RecentVersions?)
@@ -152,7 +154,7 @@ public struct WalkPage: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// The page covers every key up to and including this one.
+    /// The last key that the page covers.
     public var next: Key?
 
     public init(entries: [Entry], next: Key?) {
@@ -176,6 +178,6 @@ public struct Outgoing: Hashable, Sendable {
     /// Moves the message out, which unlike a copy needs no reference counting. This value must not be sent afterwards.
     public mutating func takeMessage() -> Message { exchange(&message, with: .preVoteGranted) }
 
-    /// See `takeMessage`.
+    /// Moves this value out without copying its message; see `takeMessage`.
     public mutating func take() -> Outgoing { Outgoing(to: to, header: header, message: takeMessage()) }
 }

@@ -6,11 +6,12 @@ extension PartitionMachine {
     /// How far one message can raise a counter beyond `CounterRange.plausible`.
     private static let counterStep: UInt64 = 1 << 20
 
-    /// Whether the message's counters are low enough to accept. Accepting one just below the limit would leave no next
-    /// value. The ceiling also rises for a rejected message, so that resent messages reach a replica whose peers are
-    /// ahead of it.
+    /// Whether the message's counters are low enough to accept. Accepting a counter just below `CounterRange.limit`
+    /// would leave no next value. The ceiling also rises for a rejected message, so that resent messages reach a
+    /// replica whose peers are ahead of it.
     ///
-    /// The codec cannot check this: it does not know the replica, and it also carries arbitrary versions from clients.
+    /// The codec cannot check this, because it does not know the replica's state, and because it also carries arbitrary
+    /// versions from clients.
     private mutating func isPlausible(_ header: Header, _ message: Message) -> Bool {
         var largest = max(header.ballot.counter, header.purgeEpoch, header.epoch)
         switch message {
@@ -93,7 +94,7 @@ extension PartitionMachine {
     private mutating func admits(
         _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) -> Bool {
-        // A ballot names its owner, and no other node may use it.
+        // A ballot contains its owner's node ID, and no other node may use the ballot.
         guard header.ballot.node == from else { return false }
         guard header.epoch == replica.state.membership.epoch else {
             if header.epoch < replica.state.membership.epoch {
@@ -144,8 +145,8 @@ extension PartitionMachine {
         let leader = header.ballot.node
         switch message {
         case .accept(let key, let record):
-            // A record proposed under this ballot must have it in its version. Anything else would break the order of
-            // versions.
+            // A proposed record's version must contain the header's ballot. Otherwise the order of versions would
+            // break.
             guard record.version.ballot == header.ballot,
                 replica.storeIfNewer(key, record, store: &turn.store)
             else { return }
@@ -204,7 +205,7 @@ extension PartitionMachine {
         }
     }
 
-    /// A confirmation is not a vote for any record, so it waits only until the promise that it repeats is durable.
+    /// Sends a confirmation. It is not a vote for any record, so it waits only until the member's promise is durable.
     private func confirm(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         if turn.store.isStateDurable {
             turn.send(response, to: header.ballot.node, header)

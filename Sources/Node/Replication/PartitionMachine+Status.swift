@@ -6,7 +6,8 @@ extension PartitionMachine {
     public var state: PartitionState { replica.state }
     public var isMember: Bool { replica.isMember }
     public var isLeading: Bool { leadership != nil }
-    /// Whether `Input.turnEnd` would have an effect. An ordinary getter would copy the machine, which has kilobytes.
+    /// Whether `Input.turnEnd` would have an effect. The getter is `mutating` because an ordinary getter would copy the
+    /// machine, which is kilobytes in size.
     public var awaitsTurnEnd: Bool { mutating get { leadership?.awaitsTurnEnd == true } }
     /// Whether the records were found to differ from the digest. Only a wipe or an accepted data loss ends a
     /// quarantine.
@@ -21,7 +22,7 @@ extension PartitionMachine {
     /// Whether this leader knows every key, and every key is chosen in every active member set.
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
-    /// Whether this leader can serve nothing, because it has too few members to learn the keys.
+    /// Whether this leader cannot serve any request, because too few members are reachable to learn the keys.
     public var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
 
     /// Whether this leader is repairing a member that has responded since this time.
@@ -33,10 +34,10 @@ extension PartitionMachine {
 
     /// The members that are not known to have every record; empty unless this machine leads.
     ///
-    /// A member that is only briefly behind is not listed. One that has not acknowledged a chosen proposal is listed
-    /// after two resends without a response. This node is listed once its own disk has been busy for as long, while it
-    /// is quarantined, and during the integrity check that precedes dropping a replica. O(writes that some member has
-    /// not acknowledged).
+    /// A member that is only briefly behind is not listed. A member that has not acknowledged a chosen proposal is
+    /// listed after two resends without a response. This node is listed once its own disk has been busy for the
+    /// duration of two resends, while it is quarantined, and during the integrity check that precedes dropping a
+    /// replica. Cost: O(writes that some member has not acknowledged).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
@@ -52,8 +53,8 @@ extension PartitionMachine {
     /// How many milliseconds this leader's latest proposals have waited for their quorum; 0 unless it leads.
     package func commitDelay(now: UInt64) -> UInt64 { leadership?.commitDelay.milliseconds(now: now) ?? 0 }
 
-    /// The members that have not voted for this leader's oldest uncommitted proposal. Without such a proposal, they are
-    /// those that have not responded to its latest confirmation round.
+    /// The members that have not voted for this leader's oldest uncommitted proposal. If there is no such proposal, the
+    /// members that have not responded to the latest confirmation round.
     package var awaited: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
@@ -68,7 +69,7 @@ extension PartitionMachine {
         }.map(\.element)
     }
 
-    /// The walk in progress: the one by which the leader learns every key, or the one that repairs a member. `nil` when
+    /// The position of the walk in progress, which belongs to the leader's sync or to the repair of a member; `nil` if
     /// there is none. O(1).
     public var walk: WalkPosition? {
         if let sync = leadership?.sync {
@@ -85,8 +86,8 @@ extension PartitionMachine {
     /// For simulators and tests, between steps. Servers do not call it, because it visits every pending operation.
     public func checkInvariants() -> [String] { leadership?.checkInvariants(electorate: replica.electorate) ?? [] }
 
-    /// The changes after `version`, for watchers. For `nil`, the result is the version from which changes can be
-    /// reported. Every write that is acknowledged from then on will be reported.
+    /// Returns the changes after `version`, for watchers. If `version` is `nil`, returns only the version from which
+    /// changes can be reported. Every write that is acknowledged from then on will be reported.
     ///
     /// Cost: O(log changes). If `version` is older than the log, as after an election, the cost is
     /// O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.
@@ -101,9 +102,9 @@ extension PartitionMachine {
 
 /// The progress of a leader's walk through the keys. It is for display only, and no decision depends on it.
 public struct WalkPosition: Hashable, Sendable {
-    /// The buckets in which members differ: only their keys are compared.
+    /// The buckets in which members differ. Only keys in these buckets are compared.
     public var buckets: UInt64
-    /// The walk has passed every key up to and including this one; `nil` at its beginning.
+    /// The last key that the walk has compared; `nil` at its beginning.
     public var after: Key?
     /// Whether all keys have been compared. Repairs of the differences may still be in flight.
     public var isOver: Bool

@@ -8,7 +8,7 @@ public import KVProtocols
 /// thread steps it.
 public struct PartitionMachine: Sendable {
     var replica: ReplicaState
-    /// The node that is believed to be the leader, possibly this one. It is used for routing, never for safety.
+    /// The presumed leader, possibly this node. It is used for routing, never for safety.
     public internal(set) var leader: NodeID?
     /// The leader's state, while this node leads.
     var leadership: Leadership?
@@ -16,9 +16,10 @@ public struct PartitionMachine: Sendable {
     var candidacy: Candidacy?
     /// How many of this node's candidacies have timed out waiting for promises since it last knew a leader.
     var expiredCandidacies: Int = 0
-    /// Memberships of a lower epoch than this are rejected: see `Input.fence`.
+    /// The lowest membership epoch that this machine accepts; see `Input.fence`.
     public var fence: UInt64 = 0
-    /// A newer membership that the leader is expected to introduce, and the time until which this node waits for that.
+    /// A newer membership that the leader is expected to introduce, and the time until which this node waits for the
+    /// leader.
     var announced: (membership: Membership, until: UInt64)?
 
     var random: SplitMix64
@@ -31,7 +32,8 @@ public struct PartitionMachine: Sendable {
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausible
     var leadershipRequestedAt: UInt64
-    /// This node's last leadership, unless it has left the tombstone of an expired key uncommitted.
+    /// This node's last leadership that has ended; `nil` if that leadership left the tombstone of an expired key
+    /// uncommitted.
     package private(set) var lastEnd: LeadershipEnd?
 
     /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
@@ -48,7 +50,8 @@ public struct PartitionMachine: Sendable {
     }
 
     /// The nodes whose disks are full. A leader does not transfer leadership to them. It rejects queued writes of
-    /// values if it is one of them, or needs one of them for a write quorum. No safety rule depends on this.
+    /// values if its own disk is full, or if it needs a full node for a write quorum. No safety rule depends on this
+    /// list.
     package var fullNodes: [NodeID] {
         get { replica.fullNodes }
         set { replica.fullNodes = newValue }
@@ -60,7 +63,8 @@ public struct PartitionMachine: Sendable {
         set { replica.logTransfer.isEnabled = newValue }
     }
 
-    /// - Parameter seed: differs per node and partition, so that back-offs differ.
+    /// Creates a machine from the state in `store`.
+    /// - Parameter seed: must differ per node and partition, so that their back-offs differ.
     public init(
         node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, seed: UInt64, now: UInt64,
         store: some ReplicaStore
@@ -143,7 +147,8 @@ public struct PartitionMachine: Sendable {
         replica.integrity.dropCache()
         replica.backups.dropIdle(now: turn.now)
         if isQuarantined, !isMember, !replica.state.membership.isJoint, replica.state != .empty {
-            // Records of a partition that this node has left have reappeared. No rebuild would remove them.
+            // Records have reappeared in a partition that this node has left. They are wiped here, because no rebuild
+            // would remove them.
             replica.wipe(store: &turn.store)
             turn.output.statusChanged = true
         }
@@ -155,8 +160,8 @@ public struct PartitionMachine: Sendable {
             // can run for election.
             return resign(in: &turn)
         }
-        // This leader could transfer leadership only after its sync, for which it has no space. It resigns, so that the
-        // members with space elect one of their own.
+        // This leader could transfer leadership only after its sync, but has no disk space for the sync. It resigns, so
+        // that a member with free space is elected.
         if leadership?.lacksSpaceToSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
             return resign(in: &turn)
         }
@@ -165,8 +170,8 @@ public struct PartitionMachine: Sendable {
         closeIfDrained(in: &turn)
     }
 
-    /// Adopts a new policy. A leader that counted quorums by the old one resigns, because records that it considered
-    /// chosen may not be.
+    /// Adopts a new policy. A leader that used the old policy's quorum sizes resigns, because records that it
+    /// considered chosen may not be chosen under the new sizes.
     private mutating func count(by policy: ReplicationPolicy, in turn: inout Turn<some ReplicaStore>) {
         guard policy != replica.policy else { return }
         replica.policy = policy

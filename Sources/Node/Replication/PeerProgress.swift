@@ -2,23 +2,25 @@ import KVProtocols
 
 /// The leader's view of one member.
 struct PeerProgress: Sendable {
-    /// The member has promised this ballot.
+    /// Whether the member has promised this leader's ballot.
     var hasPromised = false
     var preparedAt: UInt64 = 0
     /// The buckets in which the member may lack records.
     var lackingBuckets: UInt64 = 0
     /// The buckets in which the member's digest differed from the leader's when both promised.
     private(set) var differingBuckets = UInt64.max
-    /// The member was empty when it promised and has not been repaired yet, so all its records came from this leader.
+    /// Whether the member was empty when it promised and has not been repaired yet. All its records then came from this
+    /// leader.
     var isNew = false
-    /// No repair of the member starts before this time, because its records are corrupt.
+    /// The earliest time at which a repair of the member may start. Repairs are postponed when its records are corrupt.
     var repairableAt: UInt64 = 0
     /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
-    /// Its votes, by the sequence numbers of the proposals.
+    /// The member's progress in voting, by proposal sequence number.
     var votes = ResponseProgress()
     var isInSync: Bool { hasPromised && lackingBuckets == 0 }
 
+    /// Records the member's promise.
     /// - Parameter differing: the buckets in which the leader's digest differed from `digest`.
     mutating func promised(_ digest: PartitionDigest, differing: UInt64) {
         hasPromised = true
@@ -40,7 +42,7 @@ extension Leadership {
         }
     }
 
-    /// Makes every request that has no response due for resending.
+    /// Makes every request that still awaits a response due for resending.
     mutating func resendSoon() {
         proposals.resendSoon()
         for key in queries.keys { queries[key]?.sentAt = 0 }

@@ -12,8 +12,8 @@ extension ReplicaState {
         claims.wrote(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
         let before = store.sum(ofBucket: bucket)
-        // No member writes an older version over a newer one, so the newer version is a result of corruption and never
-        // counted.
+        // No member writes an older version over a newer one. The newer version is therefore a result of corruption,
+        // and was never added to the digest.
         if case .found(let old) = held, old > record.version {
             store.put(key, record, replacing: .corrupt)
         } else {
@@ -22,7 +22,8 @@ extension ReplicaState {
         integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
     }
 
-    /// Completes the range sums for the puts that found the backend unavailable.
+    /// Corrects the range sums for the puts that could not look up the replaced version, because the backend was
+    /// unavailable.
     mutating func settleReplacements(store: inout some ReplicaStore) {
         while let (key, replaced) = store.settleReplacement() {
             let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
@@ -104,8 +105,8 @@ extension ReplicaState {
         integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
     }
 
-    /// Promises a higher ballot; the caller saves the state. From now on only the leader of this ballot changes
-    /// anything.
+    /// Promises a higher ballot. The caller must save the state. From now on, only the leader with this ballot can
+    /// change this replica.
     mutating func promise(_ ballot: Ballot, store: some ReplicaStore) {
         recent.begin(ballot)
         state.promised = ballot

@@ -15,7 +15,8 @@ struct ReplicaState: Sendable {
     var integrity: Integrity
     /// Empty unless this node leads. It is kept here because every write to the store has to update it.
     var claims = VersionClaims()
-    /// Empty unless this node leads, and kept here for the same reason.
+    /// The backup scans; empty unless this node leads. They are kept here because every write to the store has to
+    /// update them.
     var backups = BackupScans()
     var verifiesReads = false
     var sendsMarkers: Bool = false
@@ -26,12 +27,12 @@ struct ReplicaState: Sendable {
     var mayBeginRepair = true
     /// Whether no client requests would have to wait behind a repair's copies.
     var isCalm = false
-    /// Whether the disk is full, so that records may wait long to be stored.
+    /// Whether the disk is full, so that storing records may take a long time.
     var diskIsFull = false
     var fullNodes: [NodeID] = []
     /// The nodes that are shutting down.
     var leavers: [NodeID] = []
-    /// Until this time, this node keeps a leadership that it would otherwise transfer.
+    /// The time until which this node keeps a leadership that it would otherwise transfer.
     var keepsLeadUntil: UInt64 = 0
     private var lastWalkRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
@@ -58,7 +59,8 @@ struct ReplicaState: Sendable {
     /// Whether this node should lead only when no other member does.
     var avoidsLeading: Bool { diskIsFull || leavers.contains(me) || integrity.isQuarantined }
 
-    /// Whether other members should run for election first. For a full disk, that gains nothing if theirs are full too.
+    /// Whether other members should run for election first. A node with a full disk defers only if another member has
+    /// free space.
     var defersElection: Bool {
         leavers.contains(me) || integrity.isQuarantined || diskIsFull && withSpace & ~electorate.bit(of: me) != 0
     }
@@ -93,14 +95,15 @@ struct ReplicaState: Sendable {
         return nil
     }
 
-    /// Whether a write must be rejected for lack of space. The disks may have filled up since it was admitted.
+    /// Whether a write must be rejected for lack of disk space. The disks may have filled up since the write was
+    /// admitted.
     func lacksSpace(for key: Key, value: [UInt8]?) -> Bool {
         guard !fullNodes.isEmpty, let value, !ReclaimNote.matches(key, value) else { return false }
         return fullNodes.contains(me) || !hasQuorumWithSpace
     }
 
-    /// Whether a new leader must postpone storing an earlier leader's writes, which would block the journal of all
-    /// partitions, and with it the deletes that could free space.
+    /// Whether a new leader must postpone storing an earlier leader's writes for lack of disk space. Those writes would
+    /// block the journal, which all partitions share, and with it the deletes that could free space.
     func mustPostpone(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
         fullNodes.contains(me) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
     }
@@ -135,15 +138,17 @@ struct ReplicaState: Sendable {
         return found
     }
 
-    /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a hidden
-    /// record, that record is still in the sums, and would be attested if it reappeared after the purge.
+    /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a record that
+    /// the backend was hiding, that record is still in the sums, and would be attested if it reappeared after the
+    /// purge.
     mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
         guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
         guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }
         return true
     }
 
-    /// Whether this replica confirms a leader's claim. If one of the two backends must be wrong, it checks its own.
+    /// Whether this replica confirms a leader's claim. If the digests agree but the versions differ, one of the two
+    /// backends is wrong, so this replica attests its own records.
     mutating func confirms(_ claim: VersionClaim, store: some ReplicaStore) -> Bool {
         guard !integrity.isQuarantined else { return false }
         let own = VersionClaim(claim.keys, store: store)

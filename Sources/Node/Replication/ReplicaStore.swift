@@ -1,8 +1,8 @@
 public import KVProtocols
 
 /// One partition's durable state, as its machine sees it. Changes are visible immediately, and become durable later.
-/// Messages that depend on them go into `Output.afterPersist`, and are sent only once everything staged before them is
-/// on disk.
+/// Messages that depend on a change go into `Output.afterPersist`, and are sent only once everything staged before them
+/// is on disk.
 public protocol ReplicaStore {
     /// The state as last saved.
     var state: PartitionState { get }
@@ -18,7 +18,7 @@ public protocol ReplicaStore {
     /// The transaction record as last saved.
     var register: Found<Register> { get }
 
-    /// While the replica is quarantined, the version that was saved with that finding.
+    /// The version that was saved when the replica was quarantined; `nil` if it is not quarantined.
     var quarantine: Version? { get }
 
     /// One sum of the digest, without the marks that `digest` adds for records that failed their checksum. O(1).
@@ -30,9 +30,10 @@ public protocol ReplicaStore {
     /// Stores a record. `replacing` is the stored version, as far as it is known. `.absent` and `.found` are trusted
     /// and cost no lookup. With any other value, the store itself determines which version to subtract from its digest.
     mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>)
-    /// A `put` cannot look up the replaced version while the backend is unavailable. This does it later for one such
-    /// key, and corrects the digest. Until all are settled, `versions` is `.unreadable`.
-    /// - Returns: `nil` if there is none, or the backend is still unavailable. The default is `nil`.
+    /// Looks up the version that an earlier `put` replaced, for one key, and corrects the digest. A `put` cannot do
+    /// this while the backend is unavailable. Until all such keys are settled, `versions` returns `.unreadable`.
+    /// - Returns: the key and the replaced version; `nil` if no key is left, or the backend is still unavailable. The
+    ///   default implementation returns `nil`.
     mutating func settleReplacement() -> (key: Key, replaced: Version?)?
     mutating func purge(_ key: Key, replacing: Version)
     mutating func save(_ state: PartitionState)
@@ -47,8 +48,8 @@ public protocol ReplicaStore {
     /// stored versions. The list may be incomplete if a complete one would be expensive; missing keys only cost a walk.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
-    /// Whether the key's version, or with `value` its record, can be read without waiting for a slow disk. If not, the
-    /// store fetches it, and `Input.prefetched` follows. Reading it anyway is correct, but blocks the node.
+    /// Whether the key's version, or its record if `value` is set, can be read without waiting for a slow disk. If not,
+    /// the store starts to fetch it, and `Input.prefetched` follows. Reading it anyway is correct, but blocks the node.
     func prefetch(_ key: Key, value: Bool) -> Bool
 
     /// Whether this step has started a fetch or encountered a pending one. Scans that need a fetch report the store as
@@ -58,10 +59,11 @@ public protocol ReplicaStore {
     /// The value that replaces an uncommitted record of an absent key. `nil` writes a tombstone.
     var valueOfAbsentKey: [UInt8]? { get }
 
-    /// Whether scans that no request waits for may run now.
+    /// Whether background scans, which no request waits for, may run now.
     var hasTimeForScans: Bool { get }
 
-    /// Whether work that no request waits for may continue in this turn of the node. A later tick or resend resumes it.
+    /// Whether background work, which no request waits for, may continue in this turn of the node. If not, a later tick
+    /// or resend resumes the work.
     var hasTimeInTurn: Bool { get }
 
     /// Whether a full disk can make this many more bytes durable and still store deletes. The default is `true`.
@@ -69,15 +71,15 @@ public protocol ReplicaStore {
     /// Whether the disk may not have space for the unflushed writes, so that further values should wait.
     var awaitsFlush: Bool { get }
 
-    /// The keys after `after` with their versions, unverified; `.zero` is an unreadable version. The page reaches
-    /// `last` or has at least `limit` entries.
+    /// The keys after `after` with their unverified versions; `.zero` is an unreadable version. The page either extends
+    /// to `last` or has at least `limit` entries.
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage>
 
     /// Completes a verified page of a walk: records that are known to fail their checksum get the version `.zero`.
     func walked(_ page: WalkPage, after: Key?) -> WalkPage
 
-    /// The tombstones among the next `limit` keys after `after`, in ascending order of key. `nil` when the store can't
-    /// be read, or a page would cost more than the keys that it examines.
+    /// The tombstones among the next `limit` keys after `after`, in ascending order of key. Returns `nil` if the store
+    /// can't be read, or if the cost of a page would not be bounded by the keys that it examines.
     func tombstones(after: Key?, limit: Int) -> WalkPage?
 }
 
@@ -90,8 +92,8 @@ extension ReplicaStore {
     public var awaitsFlush: Bool { false }
     public var valueOfAbsentKey: [UInt8]? { nil }
 
-    /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it
-    /// would take the partition for new and wipe it.
+    /// Whether the store has records but no partition state. Such a replica has forgotten its promises and must not be
+    /// started, because it would mistake the partition for a new one and wipe it.
     public var hasLostState: Bool { state == .empty && digest != PartitionDigest() }
 }
 

@@ -5,6 +5,7 @@ struct ResponseProgress: Sendable {
 
     mutating func note(_ number: UInt64, now: UInt64) { last = (number, now) }
 
+    /// Whether the request with this number is presumably still queued on the link, and not lost.
     /// - Parameter timeout: the milliseconds without a response after which every request counts as lost.
     func isQueued(_ number: UInt64, now: UInt64, timeout: UInt64) -> Bool {
         last.map { number > $0.number && now < $0.at + timeout } ?? false

@@ -4,29 +4,30 @@ import KVProtocols
 struct Degradation {
     private static let oversizedMilliseconds: UInt64 = 5_000
 
-    /// The data directory, which the errors name.
+    /// The path of the data directory, for error messages.
     private let path: String
     private var journalDegradation: StorageError?
     private var flushDegradation: StorageError?
-    /// The error while the backend hangs in a batch, as of the last tick that checked.
+    /// The error while the backend hangs in a batch, as of the last `detectHang`.
     private(set) var hangDegradation: StorageError?
     private var lowDegradation: StorageError?
-    /// The most that the backend has stored since the disk became low.
+    /// The peak size of the backend's data since the disk became low on space.
     private var peakStoredBytes: UInt64 = 0
-    /// Whether the disk is still low although more than half of the data has been deleted.
+    /// Whether the disk is still low on space although more than half of the data has been deleted.
     private(set) var isLowAfterDeletes: Bool = false
-    /// Set while a peer keeps sending a write that does not fit.
+    /// The error while a peer keeps sending a write that does not fit, and the time at which the error expires.
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
-    /// The backend's notice, as of the last `statistics`.
+    /// The backend's notice at the last call of `NodeStorage.statistics`.
     private var backendDegradation: StorageError?
     private var lookedForHangMilliseconds: UInt64 = 0
 
-    /// Whether the disk lacks inodes, but not bytes.
+    /// Whether the disk is short of inodes, but not of bytes.
     var hasFewInodes = false
 
     init(path: String) { self.path = path }
 
-    /// Checked for every write. When inlined, it does not copy the errors.
+    /// Whether there is any reason. This is checked for every write, and is inlined so that it does not copy the
+    /// errors.
     @inline(__always) var hasReason: Bool {
         journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowDegradation != nil
             || oversized != nil || backendDegradation != nil
@@ -55,21 +56,22 @@ struct Degradation {
 
     var isBackendBlocked: Bool { (flushDegradation ?? hangDegradation) != nil }
 
-    /// - Parameter error: `nil` when the journal accepts entries again.
+    /// Records the journal's error, or `nil` when the journal accepts entries again.
     mutating func noteJournal(_ error: StorageError?) { journalDegradation = error }
 
-    /// - Parameter error: `nil` when the flush has finished.
+    /// Records the flush's error, or `nil` when the flush has finished.
     mutating func noteFlush(_ error: StorageError?) { flushDegradation = error }
 
-    /// - Parameter notice: empty if the backend has none.
+    /// Records the backend's notice, which is empty if there is none.
     mutating func noteBackend(_ notice: String) {
         backendDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
     }
 
     static func resumingBytes(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
 
-    /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free. That
-    /// margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
+    /// Compares the free bytes with the reserve. Once the disk is low on space, that state clears only when free space
+    /// reaches 125% of the reserve. The extra 25% is waived once most of the data is deleted, because a small disk may
+    /// not have that much space even when empty.
     /// - Parameter stored: the size of the backend's data, in bytes.
     mutating func noteSpace(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
         peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
@@ -101,7 +103,8 @@ struct Degradation {
 
     /// Detects a hung backend. Backends wait for other programs' locks, and some, such as LMDB, do so without a timeout
     /// or an error.
-    /// - Parameter batchDuration: takes the flusher's lock, so it is not called on every tick.
+    /// - Parameter batchDuration: returns how long the current batch has been running. It takes the flusher's lock, so
+    ///   it is not called on every tick.
     mutating func detectHang(nowMilliseconds: UInt64, longestBatch: Duration, batchDuration: () -> Duration?) {
         guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }
         lookedForHangMilliseconds = nowMilliseconds
@@ -114,7 +117,7 @@ struct Degradation {
             path: path)
     }
 
-    /// The error while reserved disk space was used and has not been restored.
+    /// The error while part of the ballast has been used and not restored.
     private func ballastDegradation(_ isBallastShort: Bool) -> StorageError? {
         guard isBallastShort else { return nil }
         let (cause, remedy) =

@@ -1,4 +1,4 @@
-/// The time as a node sees it. A simulation supplies its own.
+/// A node's clocks. A simulation supplies its own.
 package struct NodeClock: Sendable {
     package let monotonicNanoseconds: @Sendable () -> UInt64
     /// Milliseconds since 1970. Only key expiry depends on it.

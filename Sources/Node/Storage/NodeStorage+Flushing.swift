@@ -11,8 +11,8 @@ extension NodeStorage {
             durable = position
             journal.pace()
             startPendingJob()
-            // During a stream of deletes, this may be the only moment at which they can join a flush that lacks disk
-            // space.
+            // During a stream of deletes, this may be the only moment at which they can be merged into a flush that is
+            // blocked by a full disk.
             if degradations.flushFailure != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
@@ -41,7 +41,8 @@ extension NodeStorage {
         }
     }
 
-    /// Sets the time, by a monotonic clock; called about every 10 ms. Starts a flush when one is due.
+    /// Advances the time, which comes from a monotonic clock, and starts a flush if one is due. Called about every 10
+    /// ms.
     public func tick(nowMilliseconds now: UInt64) {
         schedule.tick(nowMilliseconds: now, appended: appended)
         backlogWithSpace = diskCondition == .writable ? view.journalBytes : min(backlogWithSpace, view.journalBytes)
@@ -56,8 +57,8 @@ extension NodeStorage {
     /// changes.
     ///
     /// The flusher pauses for a multiple of its working time, between batches and afterwards (`FlushPacing`). A slow
-    /// backend therefore gets more changes at a time, which share pages and replace earlier changes of the same key. It
-    /// also leaves most of the time to the journal and to clients.
+    /// backend therefore gets more changes at a time, which share pages and replace earlier changes of the same key.
+    /// The pauses also leave most of the time to the journal and to clients.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
         let isStuck = takeBackStuckFlush()
@@ -74,7 +75,7 @@ extension NodeStorage {
             return
         }
         guard !view.active.isEmpty, view.unsettled.isEmpty else { return }
-        // On a full disk, the space that deletes free is needed now.
+        // On a full disk, changes are not left to accumulate, because the space that deletes free is needed now.
         guard isStuck || hasManyChanges || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil)
         else {
             return
@@ -85,14 +86,14 @@ extension NodeStorage {
         startPendingJob()
     }
 
-    /// Merges a flush that found the disk full with later changes, because deletes among them free space. This happens
-    /// only when all changes are durable in the journal. The merged flush then begins immediately, because the journal
-    /// may need a segment that only a flush can release.
+    /// Merges a flush that is blocked by a full disk with later changes, because deletes among those changes free
+    /// space. This happens only when all changes are durable in the journal. The merged flush then begins immediately,
+    /// because the journal may need a segment that only a flush can release.
     /// - Returns: whether there was such a flush.
     private func takeBackStuckFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
             !view.active.isEmpty, view.unsettled.isEmpty,
-            // Many deletes must not use up the journal's space before they have freed any.
+            // Merge early if there are many deletes, so that they do not use up the journal's space before freeing any.
             schedule.mayTakeBack || view.active.journalBytes >= reserveUnit, flusher.takeBack()
         else { return false }
         view.takeBackFlush()
@@ -128,7 +129,7 @@ extension NodeStorage {
     }
 
     /// Starts the pending job once its entries are durable. Otherwise the backend could keep entries that the journal
-    /// loses in a crash: they were never acknowledged, and their positions would be reused.
+    /// loses in a crash. Such entries were never acknowledged, and their positions would be reused.
     private func startPendingJob() {
         guard let job = pendingJob, job.checkpoint.position <= durable else { return }
         pendingJob = nil
@@ -139,8 +140,8 @@ extension NodeStorage {
     private func finishFlush(at position: UInt64) {
         guard view.isFlushing else { return }
         schedule.finishFlush(rested: flusher.rested)
-        // Partitions are marked only now and not at the put, because the search reads the backend, which did not have
-        // the values before.
+        // Partitions are marked after the flush and not at the put, because the expiry search reads the backend, which
+        // did not have the values until now.
         for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
         flusher.discard(view.endFlush())
         flushed = position

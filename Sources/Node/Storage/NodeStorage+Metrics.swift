@@ -7,8 +7,8 @@ extension NodeStorage {
 
     package var overlayLimitBytes: Int { settings.overlayLimitBytes }
 
-    /// Whether clients' writes should wait: the overlay is at its limit, or frequent rewrites of one key make the
-    /// journal grow far beyond it.
+    /// Whether clients' writes should wait, because the overlay is at its limit, or frequent rewrites of one key have
+    /// made the journal grow far beyond that limit.
     public var isOverLimit: Bool {
         isOver(settings.overlayLimitBytes)
     }
@@ -16,17 +16,19 @@ extension NodeStorage {
     /// Whether peers' records should wait, too: at twice the clients' limit, in memory or in the journal's queue.
     public var isFarOverLimit: Bool { isOver(2 * settings.overlayLimitBytes) }
 
-    /// Whether the backend currently accepts nothing and the overlay is full. Other nodes should then lead.
+    /// Whether the backend currently accepts no writes and the overlay is full. Leadership should then move to other
+    /// nodes.
     public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
 
     /// Whether a batch found corruption in the backend. Intact records can be read, but no writes may be accepted: the
-    /// remedy is an empty data directory, and entries that are only in the journal would be lost with the old one.
+    /// remedy is to start with an empty data directory, and entries that are only in the journal would be lost with the
+    /// old directory.
     public var isCorrupt: Bool { degradations.flushFailure == .damaged }
 
     /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
     package var isAheadOfFreeSpace: Bool { isAhead(times: 1) }
 
-    /// The same for peers' values, at twice the limit.
+    /// Whether peers' values should wait for a flush. Like `isAheadOfFreeSpace`, but at twice the limit.
     package var isFarAheadOfFreeSpace: Bool { isAhead(times: 2) }
 
     private func isAhead(times factor: Int) -> Bool {
@@ -34,7 +36,7 @@ extension NodeStorage {
             || usesFilePerRecord && view.overlayEntries / factor > directory.ballast.maximumUnflushedFiles
     }
 
-    /// See `Reserves.standardUnit`.
+    /// The size of a ballast file; see `Reserves.standardUnit`.
     package var reserveUnit: Int { directory.ballast.pieceBytes }
 
     /// The state of the disk. Reading it takes no lock.
@@ -44,7 +46,7 @@ extension NodeStorage {
         return isDiskLow ? .low : .blocked
     }
 
-    /// The policy for a write of this size. It takes locks only for a write that the ballast may not cover.
+    /// Returns the policy for a write of this size. Takes locks only for a write that the ballast may not cover.
     package func spacePolicy(for bytes: Int) -> SpacePolicy {
         SpacePolicy(
             disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
@@ -53,7 +55,7 @@ extension NodeStorage {
             space: bytes > reserveUnit / 2 ? freeSpace : nil)
     }
 
-    /// `nil` if the disk does not report its size.
+    /// The disk's free and reserved space; `nil` if the disk does not report its size.
     package var freeSpace: FreeSpace? {
         guard let space = directory.ballast.space else { return nil }
         let files = journal.metrics
@@ -65,7 +67,7 @@ extension NodeStorage {
             usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
     }
 
-    /// See `Heartbeat.bytesForMoves`.
+    /// The space that is available for new replicas; see `Heartbeat.bytesForMoves`.
     private var bytesForMoves: Int? {
         guard backend.capabilities.durable, let space = freeSpace, let volume = directory.ballast.space?.volume else {
             return nil
@@ -73,7 +75,7 @@ extension NodeStorage {
         return MoveSpace.bytes(in: space, segment: settings.segmentBytes, volume: volume)
     }
 
-    /// Whether records of this size for a new replica certainly leave space for the clients' writes.
+    /// Whether storing this many bytes of records for a new replica is certain to leave space for the clients' writes.
     package func admitsMove(ofBytes size: Int) -> Bool {
         guard let bytes = bytesForMoves, let space = freeSpace else { return true }
         return moveSpace.admits(size, available: bytes, in: space, staged: stagedBytes)
@@ -89,7 +91,7 @@ extension NodeStorage {
     /// Makes the disk count as full for a few seconds, because a peer's write does not fit.
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
 
-    /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
+    /// Whether peers' values should wait, because the rest of the ballast is reserved for deletes.
     public var takesDeletesOnly: Bool { directory.ballast.isHalved }
 
     /// Whether the journal is waiting for a full or read-only disk to accept writes again.
@@ -101,7 +103,7 @@ extension NodeStorage {
         return UInt64(time / .milliseconds(1))
     }
 
-    /// `degradation`, unless it only repeats `flushStallMilliseconds`.
+    /// Like `degradation`, but omits the error for a hung backend, which `flushStallMilliseconds` already reports.
     public var degradationBesidesHang: StorageError? {
         degradations.reasonBesidesHang(isBallastShort: directory.ballast.isShort)
     }
@@ -136,15 +138,18 @@ extension NodeStorage {
             bytesForMoves: bytesForMoves.map { UInt64(moveSpace.usable(of: $0)) })
     }
 
-    /// Call after a flush, which measures the free space. A burst can use up the disk reserve between two `statistics`.
+    /// Checks whether free space has dropped below the disk reserve. Call this after a flush, which measures the free
+    /// space, because a burst of writes can use up the reserve between two calls of `statistics`.
     func noticeLowDisk() {
         guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.space else { return }
         let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
         if bytes < diskReserve { degradations.noteSpace(bytes, reserve: diskReserve) }
     }
 
-    /// Reusable space inside the backend's files counts as free: writes that fit into it need nothing from the disk,
-    /// and it is the only space that deletes free.
+    /// Updates the low-space state and the journal's spare files from the backend's statistics.
+    ///
+    /// Reusable space inside the backend's files counts as free, because writes that fit into it need no new disk
+    /// space, and it is the only space that deletes free.
     private func noteSpace(_ metrics: BackendStatistics) {
         reusableBytes = Int(clamping: metrics.bytesReusable)
         let bytes = metrics.bytesFree + metrics.bytesReusable
@@ -160,7 +165,8 @@ extension NodeStorage {
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
         degradations.noteSpace(bytes, reserve: reserve, stored: stored)
-        // Otherwise the journal keeps its spares, because on a full disk it could not allocate them again.
+        // In all other cases the journal keeps its spare files, because it could not allocate them again on a full
+        // disk.
         if degradations.isLowAfterDeletes, bytes + files.spareBytes >= reserve { journal.changeSpares(.remove) }
     }
 }

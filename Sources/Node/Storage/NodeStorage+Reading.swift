@@ -7,12 +7,12 @@ extension NodeStorage {
         view.states[Int(partition.rawValue)]
     }
 
-    /// The digest of the records that the partition was given. It differs from that of the records that reads return
-    /// if the backend has lost or changed some. O(1).
+    /// The digest of the records that were stored in the partition. If the backend has lost or changed records, it
+    /// differs from the digest of the records that reads return. O(1).
     public func digest(of partition: PartitionID) -> PartitionDigest { view.digests[Int(partition.rawValue)] }
 
-    /// Replaces the digest with that of the remaining records, which erases the evidence of a loss. Durable with the
-    /// next flush. O(keys of the partition).
+    /// Recomputes the digest from the remaining records, which erases the evidence of a loss. The new digest becomes
+    /// durable with the next flush. O(keys of the partition).
     /// - Throws: the backend's errors; the digest is then unchanged.
     public func recomputeDigest(of partition: PartitionID) throws(StorageError) {
         try view.recomputeDigest(of: partition)
@@ -30,22 +30,22 @@ extension NodeStorage {
         try view.version(partition, key)
     }
 
-    /// One page of the records that `read` would return, in order of key bytes, tombstones included. A page may hold
-    /// fewer entries than requested although more follow; one that is not the last holds at least one.
+    /// Returns one page of the records that `read` would return, in order of key bytes, tombstones included. A page may
+    /// hold fewer entries than requested although more follow. Every page except the last holds at least one entry.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         try view.scan(request)
     }
 
-    /// Like `scan`, but reads one page of the backend at most, so the result is empty if unflushed purges cover it.
-    /// `reach` is the key up to which the result is complete; `nil` at the end of the partition.
+    /// Like `scan`, but reads at most one page of the backend, so the result is empty if unflushed purges remove all
+    /// keys of that page. `reach` is the key up to which the result is complete; `nil` at the end of the partition.
     public func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?) {
         try view.scanStep(request)
     }
 
     package var prefetcher: Prefetcher { view.prefetcher }
 
-    /// Whether the key's version, or with `value` its record, can be read without waiting for a slow backend. If not,
-    /// a reader thread fetches it: see `Prefetcher.takeMisses`.
+    /// Whether the key's version, or its record if `value` is set, can be read without waiting for a slow backend. If
+    /// not, a reader thread fetches it; see `Prefetcher.takeMisses`.
     package func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         view.prefetch(partition, key, value: value, lane: lane)
     }

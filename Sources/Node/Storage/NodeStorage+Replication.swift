@@ -14,7 +14,7 @@ extension NodeStorage {
     public func newest(of partition: PartitionID) -> Version { view.newest[Int(partition.rawValue)] }
 
     /// The partition's transaction record as last saved; `nil` if it never had one. O(1).
-    /// - Throws: `.damaged` if it is corrupt, until another one is saved.
+    /// - Throws: `.damaged` if the record is corrupt, until a new record is saved.
     public func register(of partition: PartitionID) throws(StorageError) -> Register? {
         try view.register(of: partition)
     }
@@ -22,9 +22,9 @@ extension NodeStorage {
     /// Whether a page of a scan costs O(examined keys), not O(keys of the partition).
     public var scansInOrder: Bool { backend.capabilities.orderedScan }
 
-    /// The keys of the partition whose current state the backend may lack, unordered and each once. Each has the
-    /// version that `read` returns, or `nil` for none. After a start, these are the keys from the journal. O(overlaid
-    /// keys of the partition).
+    /// The partition's keys in the overlay, whose current state the backend may lack, unordered and without duplicates.
+    /// Each key has the version that `read` returns, or `nil` if it has no record. After a restart, these are the keys
+    /// that were replayed from the journal. O(the partition's keys in the overlay).
     public func overlaid(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
         let index = Int(partition.rawValue)
         let active = view.active.partitions[index]

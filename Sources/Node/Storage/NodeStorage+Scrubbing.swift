@@ -12,7 +12,7 @@ final class FlushFlag: Sendable {
 }
 
 extension NodeStorage {
-    /// `nil` when scrubbing is turned off.
+    /// Creates the scrub's thread. Returns `nil` if scrubbing is turned off.
     static func makeScrub(
         _ backend: any StorageBackend, partitions: Int, settings: Settings, sign: FlushFlag, driver: WorkerDriver,
         clock: NodeClock, notify: @escaping @Sendable (StorageEvent) -> Void

@@ -6,19 +6,19 @@ extension NodeStorage {
 
     // MARK: Staging
 
-    /// Stores the record, regardless of the key's existing record.
+    /// Stores the record, regardless of the key's existing record. O(record size).
     ///
-    /// `replacing` is the result of `version` for the key, which keeps the digest correct. If `version` throws
+    /// `replacing` must be the result of `version` for the key, so that the digest stays correct. If `version` throws
     /// `.damaged`, pass the version if it is known from elsewhere. Otherwise pass `.zero`; the digest then shows that a
-    /// record was lost. O(record).
+    /// record was lost.
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
         unapplied.noteStored(record.version, in: partition)
     }
 
-    /// Like `put`, if `version` has thrown a temporary error. The digest is wrong, and nothing is flushed, until
-    /// `settle` has found the replaced version.
+    /// Like `put`, for a key for which `version` has thrown a temporary error. Until `settle` has looked up the
+    /// replaced version, the digest is wrong and nothing is flushed.
     package func putUnsettled(_ partition: PartitionID, _ key: Key, _ record: Record) {
         put(partition, key, record, replacing: nil)
         view.markUnsettled(partition, key)
@@ -33,7 +33,7 @@ extension NodeStorage {
         try view.settle(partition)
     }
 
-    /// Removes the key; `replacing` is the result of `version` for it. O(key).
+    /// Removes the key. `replacing` must be the result of `version` for the key. O(key length).
     public func purge(_ partition: PartitionID, _ key: Key, replacing old: Version) {
         view.purge(partition, key, replacing: old)
         stage { $0.append(purge: partition, key) }
@@ -54,7 +54,7 @@ extension NodeStorage {
     }
 
     /// Removes every record, the digest, the transaction record and the state of the partition. Data saved afterwards
-    /// is kept. O(overlaid keys of the partition).
+    /// is kept. O(the partition's keys in the overlay).
     public func wipe(_ partition: PartitionID) {
         view.wipe(partition)
         stage { $0.append(wipe: partition) }
@@ -64,7 +64,8 @@ extension NodeStorage {
     /// Atomically removes every record, the digest and the transaction record of the partition, and stores `state`,
     /// because promises must outlive the records.
     public func wipe(_ partition: PartitionID, keeping state: PartitionState) {
-        // A frame survives a crash completely or not at all, and two entries always fit into a new one.
+        // Put both entries into one frame, which survives a crash completely or not at all. They always fit into a new
+        // frame.
         if !frame.isEmpty { sealFrame() }
         wipe(partition)
         save(partition, state)

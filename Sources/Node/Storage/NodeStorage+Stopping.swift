@@ -3,9 +3,9 @@ public import KVProtocols
 extension NodeStorage {
     /// Stops cleanly: makes staged entries durable, flushes everything to the backend, empties the journal, stops the
     /// threads, closes the backend and releases the data directory. Blocks until that is done. Afterwards, only
-    /// `failure` and the positions may be read. Further calls do nothing.
-    /// - Throws: the first error, after still releasing everything. The journal then keeps the entries that the backend
-    ///   lacks, and entries that were never acknowledged (`durable`) may be lost.
+    /// `failure` and the journal positions may be read. Further calls do nothing.
+    /// - Throws: the first error. Everything is still released. The journal then keeps the entries that the backend
+    ///   lacks, and entries after `durable`, which were never acknowledged, may be lost.
     public func stop() throws(StorageError) {
         guard !isStopped else { return }
         scrub?.finish()

@@ -2,47 +2,51 @@ public import KVProtocols
 
 /// A node's storage: a journal (write-ahead log) and an overlay (write buffer in memory) in front of a backend.
 ///
-/// **Threads:** it is confined to the thread of the node's core. The threads of the journal, the flusher and the scrub
-/// report through `notify`, which must not block. The core calls `handle` with each event, preserving the order of each
+/// **Threads:** the storage is confined to the thread of the node's core. The journal, flusher and scrub threads report
+/// events through `notify`, which must not block. The core calls `handle` with each event, preserving the order of each
 /// thread's events.
 ///
-/// **Visibility:** a staged change is immediately visible to every later read.
+/// **Visibility:** a change is *staged* when it has been added to the overlay and queued as a journal entry. A staged
+/// change is immediately visible to every later read.
 ///
-/// **Durability:** an entry is durable once `durable` has reached the value that `appended` had after staging it.
-/// Entries become durable in the order in which they were staged, and exactly a prefix of them, at least up to
-/// `durable`, survives a crash.
+/// **Durability:** an entry's position is the value of `appended` right after the entry was staged. The entry is
+/// durable once `durable` has reached that position. Entries become durable in the order in which they were staged. The
+/// entries that survive a crash are always a prefix of the staged entries, and include all up to `durable`.
 ///
-/// **Cost:** staging and reads of overlaid keys are lookups in memory; other reads cost as much as the backend's.
+/// **Cost:** staging a change and reading a key that is in the overlay are lookups in memory. Other reads cost as much
+/// as a read from the backend.
 ///
-/// **Bounds:** the caller stops staging for clients while `isOverLimit` is true.
+/// **Bounds:** the caller must not stage clients' writes while `isOverLimit` is true.
 public final class NodeStorage {
-    /// Sizes and times; the defaults fit a node of a cluster.
+    /// The storage's size limits and intervals. The defaults suit a node in a cluster.
     public struct Settings: Sendable {
-        /// The key of the digests' hash, derived from the cluster's name and the same on every node. When it has
-        /// changed since the last start, digests are recomputed.
+        /// The key of the digests' hash function. It is derived from the cluster's name, and is the same on every node.
+        /// If the seed has changed since the last start, the digests are recomputed.
         public var seed: UInt64
-        /// Size of a journal segment. Two or more exist at any time.
+        /// The size of a journal segment. At least two segments exist at any time.
         public var segmentBytes: Int
-        /// Estimated memory of the overlay above which `isOverLimit` is true.
+        /// The limit for the overlay's estimated memory. Above it, `isOverLimit` is true.
         public var overlayLimitBytes: Int
-        /// How long the first change waits for others before a flush, in milliseconds.
+        /// How long a flush is delayed after the first unflushed change, to collect further changes, in milliseconds.
         public var flushDelayMilliseconds: UInt64
-        /// The maximum number of operations per backend batch (related metadata may be added). With many keys, each
-        /// operation changes a different page, and the journal's next sync waits until the disk has written them all.
-        /// LMDB also keeps memory for as many pages as any batch has changed.
+        /// The maximum number of operations per backend batch, not counting related metadata.
+        ///
+        /// Batches must be small because in a large store each operation changes a different page, and the journal's
+        /// next sync waits until the disk has written all those pages. LMDB also retains memory for as many pages as
+        /// its largest batch has changed.
         public var flushOperations: Int
-        /// The maximum number of key and value bytes per backend batch, unless a single record is larger: the journal
-        /// waits for these, too.
+        /// The maximum total size of the keys and values in a backend batch, unless a single record is larger. Like
+        /// `flushOperations`, it limits how long a batch delays the journal's next sync.
         public var flushBytes: Int
-        /// How long the journal and the flusher wait before they try a full disk again, in milliseconds.
+        /// How long the journal and the flusher wait before they retry a write to a full disk, in milliseconds.
         public var retryMilliseconds: Int
         /// The scrub's read rate, in bytes per second. Each record counts as 8 KiB more than its size. 0 disables the
         /// scrub.
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
-        /// The free bytes on the data directory's disk below which `isDiskLow` is true. 0 disables this check. See
-        /// `Reserves.disk`.
+        /// The disk reserve: `isDiskLow` is true when the data directory's disk has fewer free bytes than this. 0
+        /// disables the check. See `Reserves.disk`.
         public var reserveBytes: Int
         package var reserves = Reserves.largest
 
@@ -71,76 +75,78 @@ public final class NodeStorage {
     let view: StorageView
     let journal: JournalThread
     let flusher: FlusherThread
-    /// `nil` when scrubbing is turned off.
+    /// The scrub's thread; `nil` when scrubbing is turned off.
     let scrub: ScrubThread?
-    /// Set at the end of `init`.
+    /// The background search for expired values. It is set at the end of `init`.
     let expiry: ExpirySearch?
-    /// Set before a flush begins and cleared after it ends. Also set after a crash while the backend has part of one.
+    /// Whether the backend may hold a partial flush. The flag is set before a flush begins and cleared after it ends.
+    /// It is also set at startup if a crash may have interrupted a flush.
     let flushFlag: FlushFlag
     var isScrubPaused = false
 
-    /// Frames that are complete but not yet submitted, and the frame to which entries are appended.
+    /// The frames that are complete but have not been submitted to the journal. New entries are appended to `frame`.
     var sealed: [JournalFrame] = []
     var frame: JournalFrame
     /// The size of the entries that were staged since the storage was opened.
     var stagedBytes: Int = 0
     package internal(set) var unapplied: UnappliedWrites
-    /// A backend with atomic batches keeps its records in a few files. Any other may need an inode for each.
+    /// Whether the backend may need an inode for each record. This is assumed for any durable backend without atomic
+    /// batches; a backend with atomic batches keeps its records in a few files.
     let usesFilePerRecord: Bool
 
-    /// The position of the last staged entry. It counts entries, and only grows over the life of the data directory,
-    /// even across restarts.
+    /// The position of the last staged entry. Positions count entries, and never decrease over the life of the data
+    /// directory, even across restarts.
     public internal(set) var appended: UInt64
-    /// Every entry up to this position is on disk.
+    /// The position up to which every entry is on disk.
     public internal(set) var durable: UInt64
-    /// The failure after which entries no longer become durable, if any. The node then acknowledges nothing until it is
-    /// restarted.
+    /// The fatal error that stopped entries from becoming durable, if any. The node then acknowledges nothing until it
+    /// is restarted.
     public internal(set) var failure: StorageError?
-    /// The reason why the disk does not accept writes, if any. The node is then degraded, but its data is safe and it
-    /// recovers automatically.
+    /// The reason why the disk temporarily does not accept writes, if any. The node is then degraded, but its data is
+    /// safe and it recovers automatically.
     public var degradation: StorageError? {
         let isShort: Bool = directory.ballast.isShort
         assert(degradations.hasReason == (degradations.reason(isBallastShort: false) != nil))
         return isShort || degradations.hasReason ? degradations.reason(isBallastShort: isShort) : nil
     }
-    /// The error while the backend hangs in a call. No event reports that.
+    /// The error while a call to the backend is hung, and otherwise `nil`. No `StorageEvent` reports a hang.
     public var hang: StorageError? { degradations.hangDegradation }
     var degradations: Degradation
-    /// The free bytes inside the backend's files, as of the last `statistics`.
+    /// The free bytes inside the backend's files at the last call of `statistics`.
     var reusableBytes = 0
     var moveSpace = MoveSpace()
-    /// The part of the unflushed writes that was accepted while the disk had space.
+    /// The number of unflushed bytes that were accepted before the disk became full.
     var backlogWithSpace = 0
-    /// The timeout of a batch. By default a batch has at most 512 records, or 4,096 at the highest urgency
-    /// (`FlushPacing.growth`), so no working disk takes this long.
+    /// The time after which a backend batch is considered hung. By default a batch has at most 512 records, or 4,096 at
+    /// the highest urgency (`FlushPacing.growth`), so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
-    /// Whether the disk is full or has less free space than `Settings.reserveBytes`, while the journal still accepts
-    /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. Updated by
-    /// `statistics`; it ends when a quarter more than the reserve is free.
+    /// Whether the disk is full or has less free space than `Settings.reserveBytes`, but the journal still accepts
+    /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. `statistics`
+    /// updates this state, which clears when free space reaches 125% of the reserve.
     public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
-    /// The position up to which the backend has everything.
+    /// The position up to which the backend has every entry.
     var flushed: UInt64
-    /// Waits until the journal is durable up to its position.
+    /// The next flush, while it waits for the journal to make its entries durable.
     var pendingJob: FlushJob?
     var schedule: FlushSchedule
     package var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
     var isStopped = false
-    /// The level to which the data directory has been raised since it was opened.
+    /// The cluster level to which the data directory has been raised since it was opened, if any.
     var raisedLevel: Int?
-    /// The partitions in which the backend had lost or reverted data when it was opened.
+    /// The partitions in which the backend was found at startup to have lost or reverted data.
     public let changedPartitions: [PartitionID]
-    /// As of the last flush that began.
+    /// The manifest as of the start of the latest flush.
     var manifest: StorageManifest
 
     /// Opens the storage in `directory`: reads the backend's metadata and replays the journal. The backend must have
     /// been opened in the same directory, and belongs to this storage from now on.
     ///
-    /// Cost: O(entries that the backend lacks); after a crash during a flush also O(keys) of the partitions that it
-    /// touched.
+    /// Cost: O(entries that the backend lacks). After a crash during a flush, also O(keys) for each partition that the
+    /// flush changed.
     /// - Throws: `.damaged` if acknowledged entries may be missing, `.foreign` if the backend, the journal and
     ///   `partitions` do not belong together, `.full` if there is no space for the journal, or the backend's errors.
-    ///   The caller then still has to close `backend` and `directory`.
+    ///   After an error, the caller still has to close `backend` and `directory`.
     public convenience init(
         directory: DataDirectory, backend: any StorageBackend, partitions: Int, settings: Settings,
         notify: @escaping @Sendable (StorageEvent) -> Void
@@ -150,7 +156,7 @@ public final class NodeStorage {
             notify: notify)
     }
 
-    /// Opens a storage without threads. Its journal and its flusher work only in `runWorkers`.
+    /// Opens a storage without threads. The journal and the flusher run only during calls of `runWorkers`.
     package convenience init(
         stepped directory: DataDirectory, backend: any StorageBackend, partitions: Int, settings: Settings,
         clock: NodeClock,

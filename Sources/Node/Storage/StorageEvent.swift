@@ -1,7 +1,7 @@
 public import KVProtocols
 
-/// A report from the thread of the journal, the flusher or the scrub. The node's core passes it to `NodeStorage.handle`
-/// on its own thread, and decides how it affects responses and health.
+/// A report from the journal, flusher or scrub thread. The node's core passes the event to `NodeStorage.handle` on the
+/// core's own thread, and decides how the event affects responses and health.
 public enum StorageEvent: Sendable {
     /// Every entry up to this position is on the disk.
     case durable(UInt64)
@@ -16,16 +16,16 @@ public enum StorageEvent: Sendable {
     case spaceReturned
     /// The backend rejected a batch (`.full`, `.readOnly`); it is retried automatically. Reported for every attempt.
     case flushFailed(StorageError)
-    /// The scrub read this record of the backend twice, and it was unreadable or failed verification. The overlay may
-    /// have a newer one by now.
+    /// The scrub read this record from the backend twice, and it was unreadable or failed verification. The overlay may
+    /// have a newer record by now.
     case corruptRecord(PartitionID, Key, StorageError)
     /// The scrub could not read the rest of the backend's partition, not even its keys. Reported once per pass.
     case unreadable(PartitionID, StorageError)
     /// The backend's records of the partition did not match their stored digest when the scrub read them: some are
     /// missing from the disk or have reappeared, or a flush was in progress.
     case inconsistent(PartitionID)
-    /// The scrub has read the partition but could not compare it with its digest, because it changed concurrently or
-    /// has records that fail their checksum. The core has to compare them.
+    /// The scrub has read the partition but could not compare its records with its digest, because the partition
+    /// changed concurrently or has records that fail their checksum. The core has to do the comparison.
     case unverified(PartitionID)
     /// The stored state of the partition fails verification. It is rewritten automatically.
     case corruptState(PartitionID, StorageError)

@@ -4,15 +4,15 @@ import KVProtocols
 /// backend lacks, in order.
 ///
 /// Replaying a suffix of the journal that covers everything after the checkpoint produces the correct content from any
-/// state that a crash during a flush leaves, however often it is repeated. Each entry specifies an end result, and the
-/// suffix contains the last entry of each key that the crash may have touched. Digests are updated from the versions
-/// found during the replay. If the stored digests may not match the stored content, they are recomputed and checked
-/// against the manifest.
+/// state that a crash during a flush leaves, however often the replay is repeated. Each entry is idempotent, and the
+/// suffix contains the last entry of each key that the interrupted flush may have changed. Digests are updated from the
+/// versions found during the replay. If the stored digests may not match the stored content, they are recomputed and
+/// checked against the manifest.
 struct StorageOpening {
     let view: StorageView
     private let directory: UInt64
     private let partitions: Int
-    /// `nil` for a backend that is not durable.
+    /// The position up to which the backend has every entry; `nil` for a backend that is not durable.
     private(set) var applied: UInt64?
     /// The partitions whose digests are recomputed from their records after the replay.
     private var stale: Set<Int> = []
@@ -66,10 +66,11 @@ struct StorageOpening {
         let recovered = try JournalRecovery(
             files: files, directory: directory, segmentBytes: segmentBytes, applied: self.applied
         ) { position, entry throws(StorageError) in
-            // A backend that is not durable starts empty: replaying only the end of its journal would give a state that
-            // never existed.
+            // A backend that is not durable starts empty, because replaying only the end of the journal would produce a
+            // state that never existed.
             guard isDurable else { return }
-            // Without atomic batches the last one may be partly applied, with the digests from before or after it.
+            // Without atomic batches, the last batch may be partly applied, and the stored digests may be from before
+            // or after it.
             if let partition = try apply(entry), !isAtomic, position <= manifest?.position ?? .max {
                 stale.insert(partition)
                 corrections[partition] = nil
@@ -88,7 +89,7 @@ struct StorageOpening {
         return recovered
     }
 
-    /// The manifest of the last flush that began; `nil` when there is none that applies.
+    /// The manifest that the latest flush stored when it began; `nil` if there is none that applies.
     private func storedManifest() throws(StorageError) -> StorageManifest? {
         guard let applied, let bytes = try view.backend.metadata(.node, StorageManifest.name) else { return nil }
         guard let manifest = bytes.withUnsafeBytes({ StorageManifest($0, partitions: partitions) }),
@@ -97,7 +98,8 @@ struct StorageOpening {
         return manifest.seed == view.seed ? manifest : nil
     }
 
-    /// Called at the manifest's position, where the view must be exactly as it was when the manifest was created.
+    /// Compares the view with the manifest. Must be called at the manifest's position, where the view must be exactly
+    /// as it was when the manifest was created.
     private mutating func compare(with manifest: StorageManifest) {
         for (partition, expected) in manifest.entries.enumerated() {
             let found = StorageManifest.entry(of: partition, in: view)
@@ -108,7 +110,8 @@ struct StorageOpening {
         }
     }
 
-    /// Adopts the digest of the records if it has the expected total. Otherwise the digest keeps showing the loss.
+    /// Recomputes a partition's digest from its records, and adopts the result if it has the expected total. Otherwise
+    /// the partition keeps a digest that shows the loss.
     private mutating func settleDigest(of partition: Int) throws(StorageError) {
         let replayed = view.digests[partition]
         try view.recomputeDigest(of: PartitionID(UInt16(partition)))
@@ -119,7 +122,7 @@ struct StorageOpening {
         view.digests[partition] = correction == 0 ? replayed : found.disagreeing(total: replayed.total &+ correction)
     }
 
-    /// `nil` if nothing was ever flushed to the backend.
+    /// Reads the backend's checkpoint. Returns `nil` if nothing was ever flushed to the backend.
     static func checkpoint(of backend: any StorageBackend) throws(StorageError) -> StorageCheckpoint? {
         guard let bytes = try backend.metadata(.node, StorageCheckpoint.name) else { return nil }
         guard let checkpoint = bytes.withUnsafeBytes({ StorageCheckpoint($0) }) else {
@@ -140,7 +143,8 @@ struct StorageOpening {
         try loadRegister(partition)
         do {
             guard let bytes = try view.backend.metadata(scope, StorageCheckpoint.digestName) else { return }
-            // No record with a higher ballot than the promised one can have been stored.
+            // If the newest version is not recorded, the promise bounds it: no record with a higher ballot can have
+            // been stored.
             view.newest[partition] =
                 bytes.withUnsafeBytes { DigestCodec.newest($0) }
                 ?? Version(ballot: view.states[partition].promised, sequence: .max)
@@ -156,8 +160,8 @@ struct StorageOpening {
         }
     }
 
-    /// An unreadable transaction record is treated like a corrupt record: the member reports it, and gets a new one
-    /// from its leader.
+    /// Loads a partition's transaction record. An unreadable transaction record is treated like a corrupt record: the
+    /// member reports it, and gets a new one from its leader.
     private func loadRegister(_ partition: Int) throws(StorageError) {
         do throws(StorageError) {
             guard let found = try BackendRegister.register(view.backend, PartitionID(UInt16(partition))) else { return }
@@ -167,7 +171,7 @@ struct StorageOpening {
         }
     }
 
-    /// Returns the partition whose records changed.
+    /// Applies an entry to the view. Returns the partition whose records changed, if any.
     private mutating func apply(_ entry: JournalEntry) throws(StorageError) -> Int? {
         if let partition = entry.partition, Int(partition.rawValue) >= partitions {
             throw Journal.corruption(

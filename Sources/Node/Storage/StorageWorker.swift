@@ -44,6 +44,7 @@ extension StorageWorker {
 enum WorkerDriver: Sendable {
     /// Each worker has its own operating system thread.
     case threads
-    /// The storage's creator runs them, on the thread that uses the storage. Nothing happens between two of its calls.
+    /// The storage's creator runs the steps, on the thread that uses the storage. Nothing happens between the creator's
+    /// calls.
     case caller
 }

@@ -6,7 +6,7 @@ struct BackupQueue: Sendable {
     private static let replyBytes = 1 << 20
 
     private var records: [KeyRecord] = []
-    /// The number of the first record.
+    /// The position of `records[0]` among all records of the scan.
     private var base: UInt64 = 0
     private var sentCount = 0
     private(set) var unsentBytes = 0
@@ -26,12 +26,13 @@ struct BackupQueue: Sendable {
         let count = Int(acknowledged - base)
         records.removeFirst(count)
         (base, sentCount) = (acknowledged, sentCount - count)
-        // A finished scan is kept for retries, and must not keep its capacity.
+        // A finished scan is kept for retries, so its array's memory is released here.
         if records.isEmpty { records = [] }
         return true
     }
 
-    /// - Parameter offset: must have passed `seek`.
+    /// Returns the records from `offset` on that fit in one reply, and marks them as sent.
+    /// - Parameter offset: a position that `seek` has accepted.
     mutating func read(from offset: UInt64) -> [KeyRecord] {
         let start = Int(offset - base)
         var (index, bytes) = (start, 0)

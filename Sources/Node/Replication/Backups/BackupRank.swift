@@ -1,11 +1,11 @@
-/// Decides which scan is dropped when a node has too many.
+/// The priority of a scan, which decides which scan is dropped when a node has too many.
 package struct BackupRank: Comparable, Sendable {
     /// The idle time, in milliseconds, after which a scan counts as abandoned. An active client is never idle this
     /// long.
     private static let abandonedAfter: UInt64 = 10_000
 
     private let priority: Int
-    /// Identifies a read-only token.
+    /// Identifies the client's read-only token, if it has one.
     private let reader: UInt64?
     var usedAt: UInt64
 
@@ -20,8 +20,8 @@ package struct BackupRank: Comparable, Sendable {
         (one.priority, one.usedAt) < (other.priority, other.usedAt)
     }
 
-    /// If a new scan with this rank would give a read-only token more than half of a node's scans, returns the token's
-    /// running scans. It can then only take the place of one of these.
+    /// The running scans of this rank's read-only token, if a new scan would give that token more than half of the
+    /// node's scans; otherwise `nil`. The new scan may then replace only one of the token's own scans.
     package func exhaustedShare(of running: [BackupRank], limit: Int) -> [BackupRank]? {
         guard reader != nil, case let own = running.filter({ $0.reader == reader }), own.count >= limit - limit / 2
         else { return nil }

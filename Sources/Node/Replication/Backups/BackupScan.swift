@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// The point in time of a backup: it includes every write that had a version at that moment. A cut never splits a
-/// transaction, because its writes get their versions together.
+/// The point in time of a backup. It includes every write that had a version at that moment. A cut never splits a
+/// transaction, because a transaction's writes get their versions together.
 struct BackupCut: Sendable {
     private let next: Version
-    /// Milliseconds since 1970. Expiry is evaluated at this time for the whole scan.
+    /// The time of the cut, in milliseconds since 1970. The whole scan evaluates expiry at this time.
     let wall: UInt64
 
     init(_ leadership: Leadership, wall: UInt64) {
@@ -20,18 +20,19 @@ struct BackupCut: Sendable {
 /// The first write to a key ahead of the scan queues the old record for the client, and the scan skips records that are
 /// newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
 struct BackupScan: Sendable {
-    /// The limits of one step, which delays the node's other work.
+    /// The limits of one step. A step delays the node's other work, so it must be short.
     private static let stepBytes = 256 << 10
     private static let stepKeys = 4_096
     private static let readAhead = 32
-    /// After this many steps without progress, a read blocks: prefetched values may be evicted before they are used.
+    /// After this many steps without progress, the scan uses a blocking read, because prefetched values may be evicted
+    /// before they are used.
     private static let maximumStalls = 256
 
     let id: UInt64
     let prefix: [UInt8]
     let name: Version
     private let cut: BackupCut
-    /// All keys up to this one have been scanned.
+    /// The last key that has been scanned.
     private var position: Key?
     private var isScanned = false
     private var queue = BackupQueue()
@@ -42,7 +43,7 @@ struct BackupScan: Sendable {
     private var awaitedRanges = 0
     private let maximumUnsentBytes: Int
     var rank: BackupRank
-    /// A corrupt record at which the scan waits.
+    /// The key of a corrupt record, which blocks the scan until it is repaired.
     var corrupt: Key?
 
     init(
@@ -76,8 +77,10 @@ struct BackupScan: Sendable {
         enqueue(key, record)
     }
 
+    /// Advances the scan, and returns the next records for the client.
     /// - Parameter keys: how many keys to scan if there were no writes since the last step.
-    /// - Parameter held: the oldest write that is not in the store yet, because its transaction is not committed.
+    /// - Parameter held: the version of the oldest write that is not in the store yet, because its transaction is not
+    ///   committed.
     mutating func step(
         _ request: BackupRequest, keys: Int, held: Version?, integrity: inout Integrity, store: some ReplicaStore
     ) -> BackupReply {
@@ -97,7 +100,7 @@ struct BackupScan: Sendable {
             return BackupReply(queue.isEmpty ? .complete : .scanned, records: records, next: next)
         }
         // After a restart, no page can be verified until the integrity check has read the whole partition. That can
-        // take minutes, so its progress must keep the client from giving up.
+        // take minutes, so the check's progress counts as the scan's progress. Otherwise the client would give up.
         let isStalled = records.isEmpty && position == before && awaitedRanges <= rangesBefore
         return BackupReply(isStalled ? .waiting : .scanning, records: records, next: next)
     }

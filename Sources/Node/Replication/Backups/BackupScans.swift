@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The point-in-time scans of one leadership.
 struct BackupScans: Sendable {
-    /// Finished scans are included, because their last request may be repeated.
+    /// The maximum number of scans. It includes finished scans, because their last request may be repeated.
     private static let maximumCount = 32
     private static let idleMilliseconds: UInt64 = 60_000
 
@@ -14,7 +14,7 @@ struct BackupScans: Sendable {
 
     func contains(_ request: BackupRequest) -> Bool { index(of: request) != nil }
 
-    /// Returns `false` at the limit.
+    /// Starts a scan. Returns `false` if `maximumCount` scans are active.
     mutating func begin(
         _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank, bytes: Int
     ) -> Bool {
@@ -58,7 +58,7 @@ struct BackupScans: Sendable {
         if !scans.isEmpty { scans.removeAll { now >= $0.rank.usedAt + Self.idleMilliseconds } }
     }
 
-    /// The prefix must match, because permissions were checked against it.
+    /// Finds the request's scan. The prefix must match too, because permissions were checked against it.
     private func index(of request: BackupRequest) -> Int? {
         scans.firstIndex { scan in
             scan.id == request.id && scan.prefix == request.prefix && scan.name == (request.cursor?.scan ?? scan.name)

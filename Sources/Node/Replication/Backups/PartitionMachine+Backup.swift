@@ -24,7 +24,8 @@ extension PartitionMachine {
         backUp(request, newScanBytes: mayBegin ? Self.backupScanBytes : nil, now: now, wall: wall, store: store)
     }
 
-    /// - Parameter newScanBytes: the memory for a new scan; `nil` if none may begin.
+    /// Starts or continues a scan, with an explicit memory limit.
+    /// - Parameter newScanBytes: the memory limit for a new scan; `nil` if no new scan may begin.
     package mutating func backUp(
         _ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
@@ -51,7 +52,8 @@ extension PartitionMachine {
             store: store)
     }
 
-    /// An ordinary re-election, as if a member had reported a higher promise. The promises make the floor durable.
+    /// Raises the ballot counter to at least `counter` by an ordinary re-election, as if a member had reported a higher
+    /// promise. The promises make this version floor durable.
     mutating func raiseBallot(to counter: UInt64, in turn: inout Turn<some ReplicaStore>) {
         // A leader that could not be re-elected must keep serving reads.
         guard let ballot = leadingBallot, ballot.counter < counter, counter <= CounterRange.limit / 2,

@@ -12,7 +12,7 @@ struct Electorate: Hashable, Sendable {
     private let quorum: Quorum
     private let previousQuorum: Quorum
 
-    /// A membership has at most 9 + 9 nodes, so one word is enough.
+    /// Creates the electorate of a membership. A membership has at most 9 + 9 nodes, so a set fits in one word.
     /// - Parameter policy: the quorum sizes for a membership without sizes of its own.
     init(_ membership: Membership, policy: ReplicationPolicy) {
         nodes = Array(membership.everyone.prefix(32))
@@ -50,8 +50,8 @@ struct Electorate: Hashable, Sendable {
             && (previous == 0 || reaches(set, previous) { [previousQuorum] in $0 - previousQuorum.write(of: $0) + 1 })
     }
 
-    /// Whether the set has more than half of each member set. This avoids needless elections; safety does not depend on
-    /// it.
+    /// Whether the set has more than half of each member set. This check only avoids needless elections; safety does
+    /// not depend on it.
     func isMajority(_ set: Set) -> Bool {
         reaches(set, members) { $0 / 2 + 1 } && (previous == 0 || reaches(set, previous) { $0 / 2 + 1 })
     }

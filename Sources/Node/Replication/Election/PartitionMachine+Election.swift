@@ -11,9 +11,9 @@ struct Candidacy: Sendable {
     var supporters: Electorate.Set = 0
     /// The members that have promised.
     var promises: Electorate.Set = 0
-    /// The digest of each of those members at the time of its promise.
+    /// The digest of each member in `promises` at the time of its promise, by member index.
     var digests: [Int: PartitionDigest] = [:]
-    /// The transaction records that came with their promises.
+    /// The transaction records that came with the promises, by member index.
     var registers: [Int: Found<Register>] = [:]
     var sentAt: UInt64
     var giveUpAt: UInt64
@@ -76,7 +76,8 @@ extension PartitionMachine {
         Ballot(counter: max(highestSeen, replica.state.promised.counter) + 1, node: replica.me)
     }
 
-    /// Doubles with each candidacy that timed out, so that elections also complete on slow disks and links.
+    /// How long a candidate waits for promises. The timeout doubles with each candidacy that timed out, so that
+    /// elections also complete on slow disks and links.
     private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(expiredCandidacies, 5) }
 
     private mutating func prepareIfSupported(in turn: inout Turn<some ReplicaStore>) {
@@ -121,7 +122,7 @@ extension PartitionMachine {
                 .preVote(membership, polite: candidacy.polite), among: ~candidacy.supporters, header: header, in: &turn)
         case .preparing:
             // The candidate's own promise must be durable before any other node sees the ballot. Its own `promised`
-            // message proves that, because it is delivered only then.
+            // message proves that, because the message is delivered only after the sync.
             guard candidacy.promises & replica.mine != 0 else { return }
             replica.sendToOthers(
                 .prepare(membership, polite: candidacy.polite), among: ~candidacy.promises, in: &turn)
@@ -157,8 +158,8 @@ extension PartitionMachine {
         candidacy?.promises |= Electorate.bit(at: index)
         candidacy?.digests[index] = digest
         candidacy?.registers[index] = register
-        // The candidate's own promise is required. Without it, the digest of its store would not be among those
-        // compared.
+        // The candidate's own promise is required. Otherwise its own digest would be missing from the comparison of
+        // digests.
         guard let candidacy, replica.electorate.isReadQuorum(candidacy.promises),
             candidacy.promises & replica.mine != 0
         else { return }
@@ -170,7 +171,8 @@ extension PartitionMachine {
         leadership = Leadership(candidacy, of: replica, in: turn)
         leadership?.expectLog(of: &replica)
         leader = replica.me
-        // Nothing is copied in such a move, so nothing else would prove that an intact replica remains.
+        // A move that only removes members copies nothing, so only an integrity check can prove that an intact replica
+        // remains.
         if replica.state.membership.isShrinking { replica.integrity.beginIntegrityCheck(isUrgent: true) }
         turn.output.statusChanged = true
         for (index, register) in candidacy.registers.sorted(by: { $0.key < $1.key }) {
@@ -197,7 +199,8 @@ extension PartitionMachine {
             }
             leadership?.resendSoon()
         case .ballot:
-            // A delayed pre-vote request is rejected because of the very ballot that the pre-vote led to.
+            // Ignore the rejection of a delayed pre-vote request if its cause is the ballot that this same pre-vote led
+            // to.
             guard rejection.promised > header.ballot || candidacy?.phase == .preVoting else { break }
             if let candidacy, candidacy.ballot == header.ballot {
                 self.candidacy = nil

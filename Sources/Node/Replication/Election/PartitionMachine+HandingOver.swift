@@ -2,7 +2,8 @@ import KVProtocols
 
 /// Orderly leadership transfer, either to the preferred leader or because this node cannot continue to lead.
 extension PartitionMachine {
-    /// While another member is a working leader, the preferred leader periodically requests a leadership transfer.
+    /// Periodically requests a leadership transfer if this node is the preferred leader and another member is a working
+    /// leader.
     mutating func requestLeadershipIfPreferred(in turn: inout Turn<some ReplicaStore>) {
         guard !replica.avoidsLeading, replica.state.membership.members.first == replica.me,
             let leader, leader != replica.me, !replica.lost.contains(leader),
@@ -12,7 +13,8 @@ extension PartitionMachine {
         replica.send(.wishToLead, to: leader, in: &turn)
     }
 
-    /// A leader transfers leadership on request only to a member that is in sync, and not during a move.
+    /// Handles the preferred leader's request for a leadership transfer. The leader agrees only if that member is in
+    /// sync and no move is in progress.
     mutating func leadershipRequested(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         guard header.epoch == membership.epoch, !membership.isJoint, membership.members.first == from,
@@ -22,7 +24,8 @@ extension PartitionMachine {
         close(.handOver(from), in: &turn)
     }
 
-    /// Begins a transfer, which a later tick completes. Does nothing unless this node leads and the member is in sync.
+    /// Begins a leadership transfer to `node`, which a later tick completes. Does nothing unless this node is the
+    /// leader and `node` is in sync.
     package mutating func transferLeadership(to node: NodeID, now: UInt64) {
         guard node != replica.me, replica.state.membership.members.contains(node), !replica.leavers.contains(node),
             let index = replica.electorate.index(of: node), leadership?.isInSync(index) == true
@@ -31,14 +34,15 @@ extension PartitionMachine {
         _ = leadership?.close(.handOver(node), deadline: deadline)
     }
 
-    /// Whether this leader is about to end as planned.
+    /// Whether this node is the leader and plans to step down.
     public var isClosing: Bool { leadership?.closing != nil }
 
-    /// Keeps this leader from ending before its deadline. No safety rule depends on it.
+    /// While `isDelayed` is set, a closing leader does not step down before its deadline. No safety rule depends on
+    /// this.
     package mutating func delayClosing(_ isDelayed: Bool) { leadership?.isClosingDelayed = isDelayed }
 
-    /// Whether this node has led since `time` at the earliest, and no other has committed anything since `end`. `nil`
-    /// while replicas have yet to respond.
+    /// Whether this node became the leader at or after `time`, and no other leader has committed anything since `end`.
+    /// The result is `nil` while it depends on replicas that have not responded yet.
     package func directlyFollows(_ end: LeadershipEnd, since time: UInt64) -> Bool? {
         guard let leadership, leadership.since >= time else { return false }
         return replica.logTransfer.directlyFollows(
@@ -56,7 +60,8 @@ extension PartitionMachine {
 
 extension Leadership {
     /// Schedules the end of this leadership. A new membership takes precedence over other reasons, and a newer
-    /// membership over an older one. The first deadline is kept. Returns whether this reason now applies.
+    /// membership over an older one. The first deadline is kept. Returns whether `reason` is now the reason for
+    /// closing.
     mutating func close(_ reason: Closing.Reason, deadline: UInt64) -> Bool {
         guard let closing else {
             self.closing = Closing(reason: reason, deadline: deadline)
@@ -68,9 +73,9 @@ extension Leadership {
         return true
     }
 
-    /// Transfers leadership to the first other member that is in sync, if this node is full, stopping or quarantined. A
-    /// leader with a full disk has to reject writes that a quorum of other members could store, and a stopping leader
-    /// will be gone soon.
+    /// Transfers leadership to the first other member that is in sync, if this node has a full disk, is stopping or is
+    /// quarantined. A leader with a full disk has to reject writes that a quorum of other members could store, and a
+    /// stopping leader will be gone soon.
     ///
     /// The other members must form a quorum without this node, and be reachable now. With fewer, no member could lead,
     /// and not even reads would be served.
@@ -99,9 +104,9 @@ extension Leadership {
             others & Electorate.bit(at: index) != 0
                 && replica.state.membership.members.contains(electorate.nodes[index])
         }
-        // A lagging member can also lead. It learns the missing records from the other members while clients wait a
-        // little longer. A member with a full disk would have to store the in-flight writes again, and could serve no
-        // more than this node.
+        // A lagging member can also lead. It fetches the missing records from the other members, so clients wait a
+        // little longer. A member with a full disk is a poor successor: it would have to store the in-flight writes
+        // again, and could serve no more requests than this node.
         let inSync: [Int] = successors.filter(isInSync)
         let successor: Int? =
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
@@ -113,7 +118,8 @@ extension Leadership {
             reason: .handOver(electorate.nodes[successor]), deadline: now + (isLeaving ? 8 : 1) * settings.drain)
     }
 
-    /// The transfer is repeated only periodically, because the other members' disks may be full too.
+    /// Whether to transfer leadership now because the disk is full. The transfer is repeated only periodically, because
+    /// the other members' disks may be full too.
     private func mayHandOverAsFull(of replica: inout ReplicaState, now: UInt64) -> Bool {
         replica.diskIsFull && now >= replica.keepsLeadUntil && !replica.state.membership.isJoint && isComplete
     }

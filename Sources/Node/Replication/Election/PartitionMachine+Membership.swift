@@ -3,12 +3,12 @@ import KVProtocols
 /// Rule 8: adopting memberships, and ending a leadership in an orderly way.
 extension PartitionMachine {
     /// Handles a membership from the cluster map or a peer. A leader first lets its in-flight writes finish, so that a
-    /// planned change makes no outcome unknown. A message that needs the newer membership immediately is handled
-    /// elsewhere.
+    /// planned change leaves no write with an unknown outcome. A message that needs the newer membership immediately is
+    /// handled with `adoptIfNewer` instead.
     ///
-    /// A follower with a live leader notifies the leader of the new membership. It stays in the current one until the
-    /// leader requests its promise in the new one, because the leader's writes cannot finish without its followers'
-    /// responses.
+    /// A follower with a live leader notifies the leader of the new membership. The follower stays in the current
+    /// membership until the leader requests its promise in the new one, because the leader's writes cannot finish
+    /// without its followers' responses.
     mutating func consider(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
         let epoch = replica.state.membership.epoch
         guard membership.epoch > epoch, membership.epoch >= fence else { return }
@@ -43,8 +43,8 @@ extension PartitionMachine {
         guard membership.epoch > old.epoch, membership.epoch >= fence else { return }
         if let announced, announced.membership.epoch <= membership.epoch { self.announced = nil }
         let led = leadership != nil
-        // The other members wait for this node to introduce the membership. A leader that is no longer a member cannot
-        // do that later, so it does it now.
+        // The other members wait for the leader to introduce the membership. A leader that is no longer a member cannot
+        // do so later, so it sends the membership now.
         if led, !membership.contains(replica.me) { replica.sendToOthers(.install(membership), in: &turn) }
         stepDown(in: &turn)
         if isStale(under: membership, knowing: old.epoch, digest: turn.store.digest) {
@@ -66,8 +66,8 @@ extension PartitionMachine {
         }
     }
 
-    /// Whether this node's records must be wiped. Either it is rejoining, and its old records predate those that were
-    /// chosen without it, or it has left and that move is complete.
+    /// Whether this node's records must be wiped. That is the case if the node is rejoining, because its old records
+    /// predate those that were chosen without it, or if the move that removed the node is complete.
     private func isStale(under membership: Membership, knowing epoch: UInt64, digest: PartitionDigest) -> Bool {
         if let joinEpoch = membership.joinEpoch(of: replica.me), membership.contains(replica.me) {
             return joinEpoch > epoch
@@ -134,8 +134,11 @@ extension PartitionMachine {
         }
     }
 
-    /// Called with the newly adopted membership, before it is saved. Ballots continue above every ballot ever issued,
-    /// including those that the members have forgotten, so that no version is issued twice.
+    /// Prepares this replica for a recovery's membership. Must be called after a membership is adopted and before it is
+    /// saved.
+    ///
+    /// Ballots continue above every ballot ever issued, including those that the members have forgotten, so that no
+    /// version is issued twice.
     private mutating func beginRecovery(wasMember: Bool, store: inout some ReplicaStore) {
         let membership = replica.state.membership
         let isRecoveryMove = membership.previousQuorum == .recovery

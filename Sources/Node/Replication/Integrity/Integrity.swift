@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Rule 13: a replica attests its backend's results before a leader acts on them, and is quarantined if that fails.
+/// Checks a replica's backend against its digest (rule 13). A replica attests its backend's results before a leader
+/// acts on them, and is quarantined if that fails.
 struct Integrity: Sendable {
     enum Attestation<Value> {
         case intact(Value)
@@ -9,7 +10,7 @@ struct Integrity: Sendable {
         case corrupt
     }
 
-    /// While the replica is quarantined: the highest version that it had stored when the corruption was found.
+    /// The highest version that the replica had stored when the corruption was found; `nil` unless it is quarantined.
     private(set) var quarantine: Version?
     private var isSaved = true
     private var ranges: RangeSums
@@ -19,7 +20,7 @@ struct Integrity: Sendable {
     private var checkedUpTo: Key?
     /// Whether a request or a move waits for the remaining scans.
     private var isAwaited = false
-    /// Present only in a quarantined replica without peers.
+    /// The search for keys that can still be served. Only a quarantined replica without peers has one.
     private var salvage: Salvage?
     private let pageKeys: Int
 
@@ -33,9 +34,10 @@ struct Integrity: Sendable {
     }
 
     var isQuarantined: Bool { quarantine != nil }
-    /// Routine integrity checks do not count, because they can follow each other without a pause.
+    /// Whether a request or a move waits for the integrity check in progress. Routine checks do not count, because they
+    /// can follow each other without a pause.
     var isCheckAwaited: Bool { isChecking && isAwaited }
-    /// Grows with each page of a long range that is being split.
+    /// The number of ranges. It grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
 
     var work: IntegrityWork {
@@ -56,7 +58,7 @@ struct Integrity: Sendable {
         isSaved = false
     }
 
-    /// Stages a changed quarantine in the store. Returns whether there was a change.
+    /// Stages `quarantine` in the store if it has changed. Returns whether it had changed.
     mutating func save(in store: inout some ReplicaStore) -> Bool {
         guard !isSaved else { return false }
         store.save(quarantine: quarantine)
@@ -82,7 +84,7 @@ struct Integrity: Sendable {
         return .corrupt
     }
 
-    /// The next page of a walk through these buckets. It may be empty and still have a `next`.
+    /// Returns the next attested page of a walk through these buckets. The page may be empty and still have a `next`.
     mutating func walk(buckets: UInt64, after: Key?, store: some ReplicaStore) -> Attestation<WalkPage> {
         let verdict = verify(after: after, keys: pageKeys, store: store)
         guard case .intact(let page) = verdict else { return verdict }
@@ -94,7 +96,7 @@ struct Integrity: Sendable {
     /// The exclusive lower bound of the key's range.
     func start(ofRangeWith key: Key) -> Key? { ranges.start(ofRangeWith: key) }
 
-    /// The keys and versions of the next ranges. The page can start before `after`.
+    /// Verifies the ranges that follow `after`, and returns their keys and versions. The page can start before `after`.
     mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
         switch ranges.verify(after: after, keys: keys, store: store) {
         case .intact(let page):
@@ -167,7 +169,7 @@ public enum IntegrityWork: Sendable {
 }
 
 extension WalkPage {
-    /// O(log entries).
+    /// The key's version in this page, or `nil` if the key is not listed. O(log entries).
     fileprivate func version(of key: Key) -> Version? {
         var (low, high) = (0, entries.count)
         while low < high {

@@ -1,16 +1,16 @@
 import KVProtocols
 
 /// A replica's digest, subdivided into checksums of short key ranges. Scanning one range shows whether the backend
-/// still returns exactly the keys and versions that it was given there.
+/// still returns exactly the keys and versions that were stored in that range.
 ///
-/// The sums are in memory only. A replica starts with one range, whose sum is that of its durable digest. Writes
-/// update the sums, and scans split ranges that have grown. No sum is trusted because the backend returned it: the
-/// pieces of a range stay provisional until they add up to the range's sum.
+/// The sums are in memory only. A replica starts with one range, whose sum is that of its durable digest. Writes update
+/// the sums, and scans split ranges that have grown. A sum is never trusted merely because it was computed from the
+/// backend's results: the pieces of a range stay provisional until they add up to the range's sum.
 struct RangeSums: Sendable {
     enum Verdict {
         /// The exact content of one or more consecutive ranges; `next` is the end of the last one.
         case intact(WalkPage)
-        /// The range is too long to verify in one step. `advance` continues with it.
+        /// The range is too long to verify in one step. `advance` continues the verification.
         case pending
         case corrupt(upTo: Key?)
         case unreadable
@@ -24,7 +24,7 @@ struct RangeSums: Sendable {
         /// A copy of the first bytes of `last`, so that a search need not fetch a key from memory at every step.
         let head: KeyHead
         var sum: UInt64
-        /// An estimate that sizes scans.
+        /// The estimated number of keys in the range, which is used to size scans.
         var count: Int
         var state: State
 
@@ -63,7 +63,8 @@ struct RangeSums: Sendable {
     /// The exclusive lower bound of the key's range.
     func start(ofRangeWith key: Key) -> Key? { lowerBound(of: index(containing: key)) }
 
-    /// Verifies the range that continues after `key`, and further ones up to about `keys` keys.
+    /// Verifies the range that contains the keys just after `key`, and further ranges up to a total of about `keys`
+    /// keys.
     mutating func verify(after key: Key?, keys: Int, store: some ReplicaStore) -> Verdict {
         let index = index(after: key)
         let isBeingSplit = spans[index].state == .provisional || followsProvisional(index)
@@ -77,7 +78,8 @@ struct RangeSums: Sendable {
         return scan(index, keys: keys, store: store)
     }
 
-    /// Takes one step of splitting a long range; `nil` when there is none. O(ranges) and one scan.
+    /// Takes one step of splitting a long range. Returns `nil` if no range needs splitting. Cost: O(ranges) and one
+    /// scan.
     mutating func splitNext(store: some ReplicaStore) -> Verdict? {
         let next = spans.indices.first { index in
             spans[index].state == .trusted && (spans[index].count >= scanLimit || followsProvisional(index))
@@ -141,7 +143,8 @@ struct RangeSums: Sendable {
         return .corrupt(upTo: spans[index].last)
     }
 
-    /// Gives the pieces that were split off a range the state that was found for its remainder.
+    /// Sets the state of the provisional pieces that were split off a range, once the range's remainder has been
+    /// checked.
     private mutating func resolveProvisional(before remainder: Int, as state: Span.State) {
         var index = remainder
         while followsProvisional(index) {
@@ -178,7 +181,7 @@ struct RangeSums: Sendable {
         var (low, high) = (0, spans.count - 1)
         let head = KeyHead(key.bytes)
         while low < high {
-            // The last range, which has no bound, is never in the middle.
+            // `middle` is never the last range, which has no upper bound.
             let middle = (low + high) / 2
             let isBefore: Bool = spans[middle].head.precedes(head) ?? spans[middle].last.map { $0 < key } ?? false
             if isBefore { low = middle + 1 } else { high = middle }

@@ -9,12 +9,12 @@ struct Salvage: Sendable {
     private var sums = [UInt64](repeating: 0, count: PartitionDigest.bucketCount)
     private var scannedUpTo: Key?
 
-    /// Accounts for a write to the part that was scanned already.
+    /// Accounts for a write if its key has already been scanned.
     mutating func record(_ key: Key, delta: UInt64) {
         if let scannedUpTo, key <= scannedUpTo { sums[PartitionDigest.bucket(of: key)] &+= delta }
     }
 
-    /// Scans again for further corruption. The last result applies until that has finished.
+    /// Starts another scan for further corruption. The previous result applies until the new scan has finished.
     mutating func restart() {
         guard isFinished else { return }
         let last = suspectBuckets

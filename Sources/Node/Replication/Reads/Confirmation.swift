@@ -23,7 +23,7 @@ struct Confirmation: Sendable {
 
     func lastRound(respondedBy member: Int) -> UInt64 { respondedRounds[member] }
 
-    /// Whether the round has been sent or requested, so that waiting for it can end.
+    /// Whether the round has been sent or requested. An operation that waited for any other round might wait forever.
     func isScheduled(_ round: UInt64) -> Bool { round <= (isWanted ? nextRound : sentRound) }
 
     /// Requests a round that starts after this call, and returns its number.

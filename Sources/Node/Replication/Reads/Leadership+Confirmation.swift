@@ -5,7 +5,8 @@ import KVProtocols
 extension Leadership {
     func isConfirmed(_ waiting: Waiting) -> Bool { waiting.round.map { confirmation.confirmedRound >= $0 } ?? false }
 
-    /// One round covers every operation that waits for a confirmation.
+    /// Sends the next confirmation round if it has been requested. One round covers every operation that waits for a
+    /// confirmation.
     mutating func sendConfirmIfWanted(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard confirmation.isWanted else { return }
         let leader = replica.electorate.index(of: replica.me)
@@ -20,13 +21,13 @@ extension Leadership {
         replica.sendToOthers(Self.message(of: round, claim), among: only ?? .max, in: &turn)
         if let only { routing.withhold(.init(round: round, claim: claim, recipient: only, sentAt: turn.now)) }
         if replica.electorate.isReadQuorum(mine) {
-            // The leader alone is a read quorum here, and its promise was durable before it was elected. It does not
-            // wait for the disk, because a full disk must not prevent reads.
+            // The leader alone is a read quorum here, and its promise was durable before it was elected. Its own
+            // confirmation does not wait for the disk, because a full disk must not prevent reads.
             replica.send(.confirmed(round: round), to: replica.me, in: &turn)
         }
     }
 
-    /// Sends the unconfirmed rounds that went to only one follower to the other followers.
+    /// Sends each unconfirmed round that only one follower has received to the remaining followers.
     mutating func sendWithheldRounds(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         routing.probe(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {

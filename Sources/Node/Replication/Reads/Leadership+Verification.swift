@@ -9,13 +9,14 @@ extension Leadership {
         case deferred
     }
 
-    /// With a read quorum of one, reads exchange no message that could carry a claim.
+    /// Whether this leader has its peers verify versions. With a read quorum of one it cannot, because reads then
+    /// exchange no message that could carry a claim.
     private func asksPeers(_ replica: borrowing ReplicaState) -> Bool {
         replica.verifiesReads && !replica.electorate.isReadQuorum(mine) && !replica.integrity.isQuarantined
     }
 
-    /// Claims the versions of the operation's keys, once. Many keys take several rounds, so that no replica spends a
-    /// long turn on them. Returns whether the operation was queued to wait for the response to a claim.
+    /// Claims the versions of the operation's keys, each only once. Many keys take several rounds, so that no replica
+    /// spends a long turn on them. Returns whether the operation was queued to wait for the response to a claim.
     mutating func awaitsClaim(
         _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {

@@ -12,13 +12,14 @@ struct PendingReads: Sendable {
         let upTo: UInt64
     }
 
-    /// The limit of value bytes held. Further reads wait until their keys have no writes in flight.
+    /// The limit for the total size of the values in `reads`. Further reads wait until their keys have no writes in
+    /// flight.
     private static let maximumBytes = 16 << 20
 
     private(set) var reads: ArraySlice<Read> = []
     private var bytes = 0
 
-    /// Returns `false` at the limit.
+    /// Adds a read. Returns `false`, without adding it, if the size limit has been reached.
     mutating func add(_ read: Read) -> Bool {
         guard bytes < Self.maximumBytes else { return false }
         reads.append(read)
@@ -26,7 +27,7 @@ struct PendingReads: Sendable {
         return true
     }
 
-    /// The next read that depends only on proposals before `sequence`.
+    /// Removes and returns the next read if it depends only on proposals before `sequence`.
     mutating func take(before sequence: UInt64) -> Read? {
         guard let read = reads.first, read.upTo < sequence else { return nil }
         reads.removeFirst()
@@ -36,7 +37,7 @@ struct PendingReads: Sendable {
         return read
     }
 
-    /// Returns the operations that were removed.
+    /// Removes the reads with these IDs, and returns the IDs that it found.
     mutating func remove(_ ids: Set<UInt64>) -> [UInt64] {
         let removed = reads.filter { ids.contains($0.id) }
         reads.removeAll { ids.contains($0.id) }

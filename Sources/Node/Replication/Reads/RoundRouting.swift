@@ -2,10 +2,10 @@ import KVProtocols
 
 /// Sends a busy partition's confirmation rounds to one follower, which saves the other followers a lookup per read.
 ///
-/// The other followers get a round later if that follower is slow or does not confirm the claim. To the protocol this
-/// is a lost or delayed message, so no rule depends on it. Times are in milliseconds.
+/// The other followers get the round later if that follower is slow or does not confirm the claim. To the protocol, a
+/// withheld round is just a lost or delayed message, so no rule depends on this routing. Times are in milliseconds.
 struct RoundRouting: Sendable {
-    /// A round that only `recipient` has been sent.
+    /// A round that has been sent only to `recipient`.
     struct Withheld: Sendable {
         let round: UInt64
         let claim: VersionClaim?
@@ -17,7 +17,7 @@ struct RoundRouting: Sendable {
     private static let tolerance: UInt64 = 2
     private static let timeout: UInt64 = 20
 
-    /// Responses to this round and later ones show which followers are prompt.
+    /// The first round whose responses are used to determine which followers are prompt.
     private var probeRound: UInt64 = 0
     private var firstResponseAt: UInt64 = 0
     private var prompt: Electorate.Set = 0
@@ -25,12 +25,14 @@ struct RoundRouting: Sendable {
 
     var firstWithheldRound: UInt64? { withheld.first?.round }
 
-    /// Forgets which followers are prompt, so that `round` and its successors go to all until one verifies a claim.
+    /// Forgets which followers are prompt, so that `round` and later rounds go to all followers until one of them
+    /// verifies a claim.
     mutating func probe(from round: UInt64) { (probeRound, prompt) = (round, 0) }
 
-    /// The follower that gets the next round alone; `nil` if all get it.
+    /// The only follower that gets the next round; `nil` if all followers get it.
     ///
-    /// It is the next node in ID order, so that the load is even and a node's partitions share one network write.
+    /// This is the prompt follower that comes after the leader in ID order, so that the load is even and a node's
+    /// partitions share one network write.
     func recipient(leader: Int, electorate: Electorate) -> Electorate.Set? {
         var best: (distance: UInt32, bit: Electorate.Set)?
         for (index, node) in electorate.nodes.enumerated() where prompt & Electorate.bit(at: index) != 0 {

@@ -1,13 +1,13 @@
 public import KVProtocols
 
-/// A leader's statement of the versions that it holds of some keys, for another replica to confirm (rule 14).
+/// A leader's statement of its versions of some keys, for another replica to confirm (rule 14).
 public struct VersionClaim: Hashable, Sendable {
     /// The most keys in one claim. The leader attests further keys locally.
     public static let maximumKeys = 32_768
 
     public var keys: [Key]
-    /// A checksum of the digest buckets of the keys. Replicas that agree on it were given the same records, so a
-    /// lagging replica can't confirm a version that is stale on both.
+    /// A checksum of the digest buckets of the keys. Replicas with the same checksum were given the same records. This
+    /// keeps a lagging replica from confirming a version that is stale on both it and the leader.
     public var buckets: UInt64
     /// A checksum of the versions that the store returns for the keys.
     public var versions: UInt64
@@ -18,7 +18,7 @@ public struct VersionClaim: Hashable, Sendable {
         self.versions = versions
     }
 
-    /// The claim that this store would make. One lookup per key, whose result is passed to `note`.
+    /// Computes the claim that this store would make. Looks up each key once, and passes the result to `note`.
     init(_ keys: [Key], store: some ReplicaStore, note: (Key, Version?) -> Void = { _, _ in }) {
         self.init(keys: keys, buckets: 0, versions: 0)
         for key in keys {
@@ -30,7 +30,7 @@ public struct VersionClaim: Hashable, Sendable {
     }
 }
 
-/// The versions that waiting operations depend on, from the leader's claim until no operation needs them any longer.
+/// The versions that waiting operations depend on. Each is kept from the leader's claim until no operation needs it.
 struct VersionClaims: Sendable {
     private struct Entry: Sendable {
         var version: Version?
@@ -50,7 +50,7 @@ struct VersionClaims: Sendable {
     private var entries: [Key: Entry] = [:]
     private var unsent: [Key] = []
     private var open: [Sent] = []
-    /// Claims up to this round were confirmed, or have been removed.
+    /// The last closed round. All claims up to it have been confirmed or removed.
     private var closedRound: UInt64 = 0
 
     var isEmpty: Bool { entries.isEmpty }
@@ -75,7 +75,7 @@ struct VersionClaims: Sendable {
         return written != nil
     }
 
-    /// The claim to send with this round; `nil` when no key needs one.
+    /// Returns the claim to send with this round, and records it as sent. Returns `nil` if no key needs a claim.
     mutating func send(in round: UInt64, store: some ReplicaStore) -> VersionClaim? {
         guard !unsent.isEmpty else { return nil }
         let keys = unsent
@@ -115,14 +115,14 @@ struct VersionClaims: Sendable {
         entries[key].map { $0.round <= closedRound && $0.version == version } ?? false
     }
 
-    /// Whether a write waits for the key's claim. Later writes of the key must not overtake it.
+    /// Whether a write waits for the key's claim. Later writes of the key must not overtake that write.
     func delaysWrites(of key: Key) -> Bool {
         !entries.isEmpty && entries[key].map { $0.isForWrite && $0.round > closedRound } ?? false
     }
 
     /// Forgets the keys that no operation has needed since `round`.
     mutating func forget(before round: UInt64) {
-        // About as many keys will be claimed again before the next call.
+        // Reserve capacity, because about as many keys will be claimed again before the next call.
         var kept = [Key: Entry](minimumCapacity: min(entries.count, 128))
         for (key, entry) in entries where entry.wantedIn >= round || entry.round > closedRound { kept[key] = entry }
         entries = kept

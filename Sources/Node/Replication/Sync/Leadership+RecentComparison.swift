@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 7 for recent changes. Each participant reports its exact state at the time of its promise. Since then, only
-/// this leader has changed anything, and its own changes are known or in flight.
+/// The part of rule 7 that compares recent changes. Each participant reports its exact state at the time of its
+/// promise. Since then, only this leader has changed anything, and its own changes are known or in flight.
 extension Leadership {
     mutating func compareRecent(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~mine, others != 0,
@@ -23,8 +23,8 @@ extension Leadership {
         }
     }
 
-    /// Handles a participant's recent versions. They are `nil` if it has restarted, or has had so many changes since
-    /// its promise that it can no longer report them.
+    /// Handles a participant's recent versions. `response` is `nil` if the participant has restarted, or has had so
+    /// many changes since its promise that it can no longer report them.
     mutating func recentVersionsFound(
         _ response: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -64,7 +64,7 @@ extension Leadership {
         askForRecentVersions(of: &replica, in: &turn)
     }
 
-    /// Subtracts the listed keys from the digests, once every participant's version of each is known. Buckets whose
+    /// Subtracts the listed keys from the digests, once every participant's version of each key is known. Buckets whose
     /// remainders still differ are walked.
     private mutating func subtract(
         _ comparison: RecentComparison, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>

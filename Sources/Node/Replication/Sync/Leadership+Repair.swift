@@ -58,7 +58,7 @@ extension Leadership {
             // node's own keys.
             repair = Repair(member: member, emptyIn: buckets, round: replica.newWalkRound(), sentAt: turn.now)
         } else {
-            // The mark preserves this node's versions as of the request, regardless of its writes before the response
+            // The mark preserves this node's versions as of the request, even if this node writes before the response
             // arrives.
             replica.markPromise(store: turn.store)
             let asked = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
@@ -86,7 +86,7 @@ extension Leadership {
     /// Handles the member's digest and its versions of the keys that either node changed recently.
     ///
     /// Each write that this node has made since the request is either among those versions or has not reached the
-    /// member. This node's side of the comparison is taken as of the request.
+    /// member. The comparison uses this node's versions as of the request.
     mutating func repairVersionsFound(
         _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -199,7 +199,8 @@ extension Leadership {
     private enum KeyRepair {
         /// The member lacks this record.
         case copy(Record)
-        /// Only the member has its record, which was never chosen. It is overwritten with a value of this many bytes.
+        /// The member's record was never chosen and is not on the leader. The leader has proposed a value of this many
+        /// bytes to overwrite it.
         case proposed(bytes: Int)
         /// A slow read has to finish first, or the turn has no time left.
         case fetching
@@ -216,11 +217,13 @@ extension Leadership {
             return .nothing
         }
         guard turn.store.prefetch(key, value: true) else { return .fetching }
-        // Such a copy is safe without attestation: it replaces only older records, and cannot resurrect a purged key.
+        // This copy is safe without attestation, because it replaces only older records and cannot resurrect a purged
+        // key.
         if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
             return .copy(own)
         }
-        // Each such key can cost a scan of its range, because the previous one's write invalidates the cached page.
+        // Attesting each key can cost a scan of its range, because the write of the previous key invalidates the cached
+        // page.
         guard turn.store.hasTimeInTurn else { return .fetching }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
@@ -236,8 +239,9 @@ extension Leadership {
             return .nothing
         }
         if let own, own.version > their ?? .zero { return .copy(own) }
-        // Only the member has a record, or it has a newer one. Either that record was not chosen, or a `purge` message
-        // to the member was lost, or the member's record is corrupt and the leader has none.
+        // Continue if the member has a record and the leader has none, or an older one. Then the member's record was
+        // not chosen, or a `purge` message to the member was lost, or the member's record is corrupt and the leader has
+        // none.
         guard own == nil ? their != nil : their ?? .zero > own?.version ?? .zero else { return .nothing }
         let value = own == nil ? turn.store.valueOfAbsentKey : own?.value
         propose(key, value: value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Rule 7: learning every key. `Sync` holds the progress.
+/// Rule 7: the sync, in which a new leader learns the chosen record of every key. `Sync` holds the progress.
 extension Leadership {
     /// Starts the sync once enough members have promised to prove a record chosen, and no reachable member is missing.
     /// If enough of their digests match, no sync is needed.
@@ -26,8 +26,8 @@ extension Leadership {
         compareRecent(of: &replica, in: &turn)
     }
 
-    /// The buckets in which the members that match this node are not both a read and a write quorum of every set. In
-    /// all other buckets, this node has exactly the chosen records, and members that differ are repaired afterwards.
+    /// The buckets in which the members that match this node do not form both a read and a write quorum of every set.
+    /// In all other buckets, this node has exactly the chosen records, and members that differ are repaired afterwards.
     private func disputed(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
         let lacking = peers.reduce(0) { $0 | $1.lackingBuckets }
         var disputed: UInt64 = 0
@@ -156,8 +156,8 @@ extension Leadership {
         completeIfSettled(of: &replica, in: &turn)
     }
 
-    /// Rule 3 applied to versions alone. The value comes from this node's store if that has the newest version,
-    /// otherwise from a query.
+    /// Settles one key by applying rule 3 to the participants' versions alone. The value comes from this node's store
+    /// if the store has the newest version, and otherwise from a query.
     mutating func compare(
         _ listed: Sync.Listed, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -179,8 +179,8 @@ extension Leadership {
         for (index, version) in held where version == best { holders |= Electorate.bit(at: index) }
         guard participants & ~holders != 0 else { return }  // all participants have the same version, which is enough
         if holders & mine != 0, replica.electorate.isWriteQuorum(holders) {
-            // The record is chosen and stored here, so nothing need be read to know it. Members that lack it are
-            // repaired afterwards.
+            // The record is chosen and stored here, so the key is known without a read. Members that lack the record
+            // are repaired afterwards.
             return markMayLack(key, of: replica.electorate.everyone & ~holders)
         }
         sync?.unsettled.insert(key)

@@ -3,8 +3,8 @@ import KVProtocols
 /// The most recent changes to one partition's records on this node: a bounded, chronological list in memory.
 ///
 /// After a leader fails, the members differ by the writes that it had in flight. Nearly every key in which they differ
-/// is therefore among the recent changes of one of them. A mark preserves a point in time: the versions at the mark can
-/// still be reported after later changes, until there are too many of those.
+/// is therefore among some member's recent changes. A mark preserves a point in time: the versions at the mark can
+/// still be reported after later changes, until too many changes have followed it.
 struct RecentChanges: Sendable {
     struct Mark: Hashable, Sendable {
         let ballot: Ballot
@@ -22,8 +22,8 @@ struct RecentChanges: Sendable {
     /// The average key length that the list is sized for. With longer keys, it holds fewer changes.
     private static let keyBytes = 64
 
-    /// Regardless of the capacity, the newest version of a key is known for at least this many of the latest changes. A
-    /// delayed message must not replace a newer record that is corrupt.
+    /// The minimum number of latest changes for which a key's newest version is remembered, regardless of the capacity.
+    /// This keeps a delayed message from replacing a newer record that is corrupt.
     static let lastCount = 64
 
     let capacity: Int
@@ -36,12 +36,12 @@ struct RecentChanges: Sendable {
     private var dropped: [RecentVersions.Entry]
     /// The marked moment; `nil` if there is none, or if more changes have followed it than the list can hold.
     private(set) var mark: Mark?
-    /// The list contains every record with a higher version than this that this node stored or purged. `nil` if that
-    /// holds for no version.
+    /// The version after which the list is complete: it contains every record with a higher version that this node
+    /// stored or purged. `nil` if there is no such version.
     var completeAfter: Version?
     private(set) var records: RecentRecords
     var unseen = UnseenChanges()
-    /// The version that this leader is about to restamp.
+    /// The key and version that this leader is about to restamp.
     var settling: (key: Key, version: Version)?
 
     /// The average bytes per record, chosen so that `records` holds as many short values as the list holds changes.
@@ -60,7 +60,7 @@ struct RecentChanges: Sendable {
 
     /// Adds one change. O(1) amortised.
     mutating func record(_ key: Key, from before: Version?, to after: Version?) {
-        // Without this the array would grow to twice the capacity that it ever needs, in every partition.
+        // Without this reservation, the array would grow to twice the size that it ever needs, in every partition.
         if newer.count == capacity { newer.reserveCapacity(2 * capacity + 1) }
         newer.append(Change(key: key, before: before, after: after))
         newerKeyBytes += key.bytes.count
@@ -111,8 +111,8 @@ struct RecentChanges: Sendable {
         return [remembered, amongDropped].compactMap { $0 }.max()
     }
 
-    /// The most recently changed keys in these buckets, newest first and each once, with their current versions or
-    /// those at the mark. O(capacity).
+    /// The most recently changed keys in these buckets, newest first and without duplicates. Each has its current
+    /// version, or its version at the mark if `atMark` is set. O(capacity).
     func list(buckets: UInt64, atMark: Bool) -> [RecentVersions.Entry] {
         var entries: [RecentVersions.Entry] = []
         var seen: Set<Key> = []

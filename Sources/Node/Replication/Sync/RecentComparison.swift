@@ -26,8 +26,8 @@ struct RecentComparison: Sendable {
     private(set) var questions: [Int: [Key]] = [:]
     /// The participants that have not responded in this round.
     private(set) var waiting: Electorate.Set
-    /// In the second round, all listed keys in ascending order. Each participant is then queried for those that only
-    /// other participants listed.
+    /// All listed keys in ascending order; `nil` before the second round. In that round, each participant is queried
+    /// for the keys that only other participants listed.
     private(set) var listed: [Key]?
 
     init(_ own: RecentVersions, by me: Int, others: Electorate.Set) {
@@ -39,8 +39,8 @@ struct RecentComparison: Sendable {
         }
     }
 
-    /// Records a participant's response. Returns `false` if it lacks a requested key, or describes a different point in
-    /// time than the previous response.
+    /// Records a participant's response. Returns `false` if the response lacks a requested key, or describes a
+    /// different point in time than the participant's previous response.
     mutating func take(_ response: RecentVersions, by index: Int) -> Bool {
         var content = Held(response)
         if let earlier = held[index] {
@@ -80,15 +80,15 @@ struct RecentComparison: Sendable {
         return kept
     }
 
-    /// The participants' versions of the listed keys, ascending; and the buckets in which the participants differ in
-    /// other keys.
+    /// Subtracts the listed keys from each participant's digest. Returns the participants' versions of those keys in
+    /// ascending key order, and the buckets in which the participants differ in other keys.
     func subtract(in buckets: UInt64, seed: UInt64) -> (listed: [Sync.Listed], differing: UInt64) {
         let keys = listed ?? []
         let members = held.keys.sorted()
         let rests = members.compactMap { held[$0]?.rest(without: keys, seed: seed) }
         let differing = rests.dropFirst().reduce(0) { $0 | rests[0].differing(from: $1) }
-        // Equal remainders prove the listed versions. In other buckets they are unverified backend results, and the
-        // walk decides.
+        // In a bucket whose remainders are equal, the digests prove the listed versions. In other buckets, those
+        // versions are unverified backend results, so the walk decides.
         let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in
             Sync.Listed(
                 key: key,

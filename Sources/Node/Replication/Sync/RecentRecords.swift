@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// The most recent records that this node stored in one partition, each as it arrived. The store has only the newest
-/// record of a key, so a new leader needs these to report earlier ones to watchers. They are in memory, with a limit in
-/// bytes.
+/// record of a key, so a new leader needs this list to report earlier records to watchers. The list is in memory, and
+/// has a size limit in bytes.
 struct RecentRecords: Sendable {
     struct Entry: Sendable {
         let record: Record
@@ -12,8 +12,8 @@ struct RecentRecords: Sendable {
     enum Origin: Sendable {
         /// A client's write, or a record that a leader sent.
         case written
-        /// This node, as the leader, restamped this version, which it did not know to be chosen; `.zero` if there was
-        /// no record.
+        /// This node, as the leader, wrote the record to restamp the associated version, which it did not know to be
+        /// chosen. The version is `.zero` if there was no record.
         case settled(Version)
         case unknown
     }
@@ -32,8 +32,8 @@ struct RecentRecords: Sendable {
 
     init(maximumBytes: Int) { self.maximumBytes = maximumBytes }
 
-    /// Adds a record. O(1) amortised, as a quarter of the entries is dropped at a time. A record that would displace
-    /// most others is not kept.
+    /// Adds a record. O(1) amortised, because a quarter of the entries is dropped at a time. A record that would
+    /// displace most other records is not kept.
     mutating func append(_ key: Key, _ record: Record, _ origin: Origin) {
         let cost = Self.cost(key, record)
         guard cost <= maximumBytes / 2 else { return }
@@ -48,7 +48,7 @@ struct RecentRecords: Sendable {
         entries.removeFirst(dropped)
     }
 
-    /// The records with a higher version. O(entries).
+    /// The records that are newer than `version`. O(entries).
     func kept(after version: Version) -> [Version: Entry] {
         var kept: [Version: Entry] = [:]
         for entry in entries.lazy.map(\.entry) where entry.record.version > version {
@@ -62,20 +62,21 @@ struct RecentRecords: Sendable {
     }
 }
 
-/// Tracks changes that a node did not store. If some may be missing, the node cannot report to a watcher that there
-/// were none.
+/// Tracks changes that a node did not store. If the node may have missed changes, it must not report to a watcher that
+/// nothing has changed.
 struct UnseenChanges: Sendable {
     static let maximumVersions = 1_024
     static let maximumKeys = 1_024
 
     /// Versions that other members had when this node was elected, and that were higher than its own.
     private(set) var versions: [Version] = []
-    /// Keys that this leader wrote before it knew the other members' versions, with its own version at the time.
+    /// The keys that this leader wrote before it knew the other members' versions, each with the leader's own version
+    /// before the write.
     private(set) var unread: [Key: Version] = [:]
-    /// The ballot under which this leader wrote those keys.
+    /// The ballot under which this leader wrote the keys in `unread`.
     private var ballot = Ballot.zero
 
-    /// - Returns: `false` when there are too many to be remembered.
+    /// Adds a version to `versions`. Returns `false` if there are too many to remember.
     mutating func learn(_ version: Version, completeAfter: Version) -> Bool {
         if versions.count >= Self.maximumVersions { versions.removeAll { $0 <= completeAfter } }
         guard versions.count < Self.maximumVersions else {
@@ -86,7 +87,7 @@ struct UnseenChanges: Sendable {
         return true
     }
 
-    /// - Returns: `false` when there are too many to be remembered.
+    /// Adds a key to `unread`. Returns `false` if there are too many to remember.
     mutating func write(_ key: Key, over held: Version, under ballot: Ballot) -> Bool {
         self.ballot = ballot
         guard unread.count < Self.maximumKeys || unread[key] != nil else { return false }
@@ -94,9 +95,9 @@ struct UnseenChanges: Sendable {
         return true
     }
 
-    /// Ends the tracking of unread keys. A leader that knows every key has compared them with the other members'
-    /// versions.
-    /// - Returns: the ballot under which keys were written unread, if the leader never came to know every key.
+    /// Clears `unread`. A leader that knows every key has compared those keys with the other members' versions.
+    /// - Returns: the ballot under which the keys were written, if there were any and the leader never learned every
+    ///   key.
     mutating func endLeading(isComplete: Bool) -> Ballot? {
         guard !unread.isEmpty else { return nil }
         unread = [:]

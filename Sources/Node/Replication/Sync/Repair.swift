@@ -5,9 +5,9 @@ import KVProtocols
 struct Repair: Sendable {
     let member: Int
     let buckets: UInt64
-    /// The keys in the first request to the member, until it responds.
+    /// The keys in the first request to the member; `nil` once the member has responded.
     var asked: [Key]?
-    /// The member's versions of the differing keys, until they are repaired, in descending key order.
+    /// The member's versions of the differing keys that have not been repaired yet, in descending key order.
     var listed: [RecentVersions.Entry] = []
     /// The buckets in which the member differs in keys other than the recently changed ones.
     var walking: UInt64 = 0
@@ -45,8 +45,8 @@ struct Repair: Sendable {
     /// The limits for the copies that a member has not acknowledged.
     struct Window {
         let copies: Int
-        /// The limit of value bytes in the copies; a single larger value is still sent. Clients' writes wait behind the
-        /// copies in flight here and in seven other partitions.
+        /// The limit for the total size of the copied values; a single larger value is still sent. Clients' writes wait
+        /// behind the copies in flight in this partition and in up to seven others.
         let bytes: Int
 
         init(_ settings: MachineSettings, isCalm: Bool) {
@@ -70,8 +70,9 @@ struct Repair: Sendable {
             bytes += record.value?.count ?? 0
         }
 
-        /// Whether the page is complete. That is at half of the window, so that the member stores one page while the
-        /// next is in flight, or earlier, so that other partitions on the same node do not wait too long.
+        /// Whether the page is ready to send. A page holds at most half of the window, so that the member stores one
+        /// page while the next is in flight. It also has fixed limits, so that other partitions on the same node do not
+        /// wait too long.
         func isFull(_ window: Window) -> Bool {
             entries.count >= max(1, min(Page.longest, window.copies / 2))
                 || bytes >= min(Page.largest, window.bytes / 2)
@@ -125,7 +126,8 @@ struct Repair: Sendable {
         for entry in records { pages[position].append(entry.key, entry.record) }
     }
 
-    /// Whether to prepare more copies now, so that the member never waits for the next ones.
+    /// Whether at least half of the window is free. The leader then prepares more copies, so that the member never
+    /// waits for them.
     func isHalfEmpty(_ window: Window) -> Bool {
         pages.reduce(0) { $0 + $1.entries.count } <= window.copies / 2 && bytes <= window.bytes / 2
     }

@@ -9,13 +9,13 @@ struct Sync: Sendable {
     let buckets: UInt64
     /// The comparison of recent changes, which comes first.
     var comparison: RecentComparison?
-    /// The participants' versions of the listed keys, until they are compared, in descending key order.
+    /// The participants' versions of the listed keys that have not been compared yet, in descending key order.
     var listed: [Listed] = []
     var isComparing = false
     /// The buckets in which the participants differ in keys other than the listed ones.
     var walking: UInt64
     var isWalking = false
-    /// The number of the current request, so that a response to an earlier one cannot be mistaken for a response to it.
+    /// The number of the current request, which identifies responses to earlier requests as stale.
     var round: UInt64
     var after: Key?
     var pages: [Int: WalkPage] = [:]
@@ -54,8 +54,8 @@ struct Sync: Sendable {
     }
 
     /// Removes the pages and returns each key in the range that all of them cover, with each participant's version.
-    /// Returns `nil` until every participant has sent a page or abstained, and the pages are enough to contain every
-    /// chosen record.
+    /// Returns `nil` until every participant has sent a page or abstained, and enough have sent a page to guarantee
+    /// that the pages contain every chosen record.
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
         listed: [Listed], horizon: Key?
     )? {

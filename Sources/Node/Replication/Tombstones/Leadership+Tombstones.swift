@@ -8,7 +8,7 @@ extension Leadership {
     /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
     mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing ReplicaState, now: UInt64) {
         let dueAt = now + replica.settings.electionTimeout / 2
-        // While a member is down, candidates would pile up in every partition.
+        // While a member is down, candidates would pile up in every partition, so they are left to a later search.
         let isPilingUp = !mayCollect(of: replica) && tombstones.hasDue(256, now: now)
         if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { search.requestPass() }
     }
@@ -42,7 +42,8 @@ extension Leadership {
     mutating func collectTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
-        // The next purge epoch would fence the `purge` messages that are still waiting for the disk.
+        // The state must be durable first, because the next purge epoch would fence the `purge` messages that are still
+        // waiting for the disk.
         guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else {
@@ -71,8 +72,8 @@ extension Leadership {
         if !ready.isEmpty { purge(ready, of: &replica, in: &turn) }
     }
 
-    /// The purge epoch is durably incremented before any member is sent `purge`. It fences delayed duplicates of the
-    /// purged records.
+    /// Purges these tombstones on all members. The purge epoch is durably incremented before `purge` is sent to any
+    /// member, which fences delayed duplicates of the purged records.
     private mutating func purge(
         _ ready: [(Key, Version)], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {

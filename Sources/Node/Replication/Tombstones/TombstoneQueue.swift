@@ -9,16 +9,17 @@ struct TombstoneQueue: Sendable {
         var holders: Electorate.Set = 0
     }
 
-    /// Enough for the two waiting periods of a candidate at 40,000 deletes per second. A search finds the excess.
+    /// The maximum number of candidates. At 40,000 deletes per second, it covers the two waiting periods of each
+    /// candidate. A `TombstoneSearch` finds the tombstones that do not fit.
     private static let limit = 65_536
 
     private var candidates: [Key: Candidate] = [:]
-    /// Each key of `candidates`, once.
+    /// The keys of `candidates` in the order in which they are due, without duplicates.
     private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
 
     var hasSpaceForSearch: Bool { candidates.count <= Self.limit / 2 }
 
-    /// Returns `false` at the limit.
+    /// Adds a candidate. Returns `false` if the queue is full.
     @discardableResult
     mutating func add(_ candidate: Candidate, dueAt: UInt64) -> Bool {
         if let known = candidates[candidate.key] {

@@ -8,7 +8,7 @@ struct TombstoneSearch: Sendable {
     private var isRunning = true
     /// When the last page was read.
     private var pageAt: UInt64 = 0
-    /// Whether that page had tombstones, so that more are likely to follow.
+    /// Whether the last page had tombstones, so that more are likely to follow.
     private var isFinding = false
     private var needsAnotherPass = false
 
@@ -26,7 +26,7 @@ struct TombstoneSearch: Sendable {
         return false
     }
 
-    /// The last page ends the pass, and so does a page that could not be read (`nil`).
+    /// Advances past a page. The pass ends after the last page, or after a page that could not be read (`nil`).
     mutating func advance(past page: WalkPage?, now: UInt64) {
         after = page?.next
         isRunning = after != nil

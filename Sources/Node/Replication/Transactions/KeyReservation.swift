@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Holds back single-key writes for one waiting transaction. A transaction starts only when none of its keys has such a
-/// write in flight, and on several hot keys that moment would never come by chance.
+/// Holds back single-key writes for one waiting transaction. A transaction starts only when none of its keys has a
+/// single-key write in flight. With several hot keys, that would never happen by chance.
 struct KeyReservation: Sendable {
     private(set) var owner: UInt64?
     private var keys: Set<Key> = []
@@ -11,7 +11,7 @@ struct KeyReservation: Sendable {
 
     func contains(_ key: Key) -> Bool { owner != nil && keys.contains(key) }
 
-    /// Has no effect while another transaction holds the reservation.
+    /// Reserves the keys for a transaction. Has no effect while another transaction holds the reservation.
     mutating func reserve(_ keys: [Key], for operation: UInt64) {
         guard owner == nil else { return }
         owner = operation
@@ -23,7 +23,7 @@ struct KeyReservation: Sendable {
         (owner, keys) = (nil, [])
     }
 
-    /// The released keys, whose writes have to be woken, in ascending order.
+    /// Removes and returns the released keys, in ascending order. The caller must wake the writes that wait for them.
     mutating func takeReleased() -> [Key] {
         guard hasReleased else { return [] }
         defer { released = [] }

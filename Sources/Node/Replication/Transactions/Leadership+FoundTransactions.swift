@@ -5,9 +5,9 @@ import KVProtocols
 extension Leadership {
     /// Handles the transaction record that came with a member's promise.
     ///
-    /// A member that cannot read its transaction record does not count, unless no other member remains that could know
-    /// more. The partition then continues without any transactions that only such members knew, as it does after the
-    /// loss of too many disks.
+    /// A member that cannot read its transaction record does not count towards the required reports, unless no other
+    /// member remains that could know more. The partition then continues without the transactions that only the
+    /// unreadable records listed, as it does after the loss of too many disks.
     mutating func shown(
         _ register: Found<Register>, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

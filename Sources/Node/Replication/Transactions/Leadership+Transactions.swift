@@ -7,8 +7,9 @@ extension Leadership {
 
     /// Advances a transaction as far as possible.
     ///
-    /// It waits for in-flight writes and unknown keys, one at a time, and holds no locks while it waits. It need not
-    /// wait for other transactions: it may depend on their writes, because the transaction record lists it after them.
+    /// The transaction waits for in-flight writes and unknown keys, one at a time, and holds no locks while it waits.
+    /// It need not wait for other transactions. It may depend on their writes, because the transaction record lists it
+    /// after them.
     mutating func proceed(
         _ waiting: Waiting, _ transaction: Transaction, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -16,14 +17,14 @@ extension Leadership {
         guard let first = transaction.keys.first else { return finish(waiting, .transacted(true, []), in: &turn) }
         let hasReserved = reservation.owner == waiting.id
         if hasReserved { reservation.release() }
-        // A new transaction record would replace the one that this leader has not resolved yet.
+        // A new transaction record would replace the inherited one, which this leader has not resolved yet.
         guard transactions.isDecided else { return waiters.park(waiting, on: first) }
         guard !transactions.isFull || !transaction.isWrite else { return waiters.park(waiting, on: .register) }
         var waiting = waiting
         guard !awaitsClaim(&waiting, transaction.inputKeys, of: &replica) else { return }
         let isWrite = transaction.isWrite
         for key in transaction.keys {
-            // Operations that have waited longer would otherwise starve.
+            // Queue behind the operations that already wait for the key. They would otherwise starve.
             guard !isWrite || hasReserved || !isLockedByTransaction(key) || !waiters.hasParked(on: key) else {
                 return waiters.park(waiting, on: key)
             }
@@ -34,9 +35,10 @@ extension Leadership {
             }
             guard isKnown(key) else {
                 let unknown: [Key] = transaction.keys.filter { !isKnown($0) && transactions.held[$0] == nil }
-                // Responses arrive in order. Waiting for the first key would repeat this loop for each of them.
+                // Wait for the last key, because responses arrive in order. Waiting for the first key would repeat this
+                // loop for each response.
                 waiters.park(waiting, on: unknown.last ?? key)
-                // One round trip learns all keys.
+                // Query all unknown keys in one round trip.
                 for key in unknown { query(key, of: &replica, in: &turn) }
                 return
             }
@@ -59,7 +61,7 @@ extension Leadership {
         decide(waiting, transaction, records, unchosen: unchosen, of: &replica, in: &turn)
     }
 
-    /// Whether an unchosen transaction names the key.
+    /// Whether an unchosen transaction includes the key.
     private func isLockedByTransaction(_ key: Key) -> Bool { transactions.locks[key] != nil }
 
     /// Writes tombstones for a transaction's expired keys. A key that the transaction treats as absent must stay
@@ -126,6 +128,7 @@ extension Leadership {
 
     // MARK: - Committing
 
+    /// Starts a transaction: locks its keys, holds back its writes and lists it in the next transaction record.
     /// - Parameter entry: its writes must have the next sequence numbers, in order.
     mutating func begin(
         _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout ReplicaState,
@@ -146,8 +149,8 @@ extension Leadership {
         writeRegister(of: &replica, in: &turn)
     }
 
-    /// Only one transaction record is in flight at a time. Transactions that begin while it is in flight are batched
-    /// into the next one.
+    /// Proposes a transaction record that lists all open transactions. Only one transaction record is in flight at a
+    /// time, so transactions that begin during that time are batched into the next record.
     mutating func writeRegister(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !transactions.isInFlight else { return }
         transactions.isInFlight = true
@@ -219,8 +222,8 @@ extension Leadership {
     private func sendMarkers(
         for writes: [Range<UInt64>], of replica: ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        // The sync is not delayed if watchers wait for the writes. Nor is it delayed for many writes: the next
-        // transaction record lists them again until they are chosen, which would cost more than a sync.
+        // The sync is not delayed if watchers wait for the writes. Nor is it delayed if the writes are large, because
+        // each transaction record repeats them until they are chosen, which would cost more than a sync.
         let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.delayedSyncLimitBytes
         for sequences in writes {
             replica.sendToOthers(.apply(sequences, mayWait: mayWait), in: &turn)
@@ -256,8 +259,8 @@ extension Leadership {
         waiters.restore(queue, on: .register)
     }
 
-    /// Writes an empty transaction record after an idle period. This allows purging the tombstones that the last one
-    /// names, and saves the next leader from querying its keys.
+    /// Writes an empty transaction record after an idle period. This allows purging the tombstones of the keys in the
+    /// previous record, and saves the next leader from querying those keys.
     mutating func tickTransactions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         decideIfFound(of: &replica, in: &turn)
         guard transactions.isSettled, transactions.open.isEmpty,
@@ -277,8 +280,8 @@ extension Leadership {
         transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLong == true
     }
 
-    /// Whether the only unchosen proposal is an empty transaction record. No client waits for it, so it does not cancel
-    /// a leadership transfer if a disk is slow.
+    /// Whether the only unchosen proposal is an empty transaction record. No client waits for that record, so a slow
+    /// disk that delays it does not cancel a leadership transfer.
     var awaitsOnlyEmptyRegister: Bool {
         proposals.unchosen == 1 && transactions.isInFlight && transactions.open.isEmpty
     }
@@ -295,7 +298,8 @@ extension Leadership {
 }
 
 extension Outcome {
-    /// The outcome, with the number of members that have the transaction record as each write's acknowledgements.
+    /// Returns this outcome with each write's acknowledgement count set to the number of members that have the
+    /// transaction record.
     fileprivate func stored(on acks: Electorate.Set, _ electorate: Electorate) -> Outcome {
         guard case .transacted(let holds, let outcomes) = self else { return self }
         return .transacted(

@@ -1,7 +1,7 @@
 import KVProtocols
 
 extension Register {
-    /// Whether this transaction record is so large that the transport may send a promise with it after later messages.
+    /// Whether this transaction record is so large that later messages may overtake a promise that contains it.
     var isLong: Bool { entries.reduce(0) { $0 + $1.bytes } >= 8 << 10 }
 }
 
@@ -10,18 +10,20 @@ extension Register.Entry {
 }
 
 extension Key {
-    /// Represents the transaction record among a leader's proposals. No client can use it, because keys are not empty.
+    /// A placeholder key for the transaction record in a leader's proposals. No client can use it, because clients'
+    /// keys are never empty.
     static let register = Key(unchecked: [])
 
-    /// Represents the next tick among the keys that operations wait for. Clients' keys contain no NUL.
+    /// A placeholder key on which operations wait for the next tick. No client can use it, because clients' keys
+    /// contain no NUL.
     static let nextTick = Key(unchecked: [0])
 
     var isRegister: Bool { bytes.isEmpty }
 }
 
 extension Register {
-    /// The listed writes with these sequence numbers of the ballot; `nil` unless there is one for each.
-    /// O(log entries + writes of the entries that they are in).
+    /// The listed writes with these sequence numbers under `ballot`; `nil` if any of them is missing. Cost: O(log
+    /// entries + writes in the entries that contain them).
     package func writes(_ sequences: Range<UInt64>, of ballot: Ballot) -> [KeyRecord]? {
         var (index, end): (Int, Int) = (0, entries.count)
         while index < end {

@@ -41,7 +41,8 @@ struct TransactionLoader {
             if case .value(let expected) = test.expectation { compared.append(expected) }
         }
         guard !compared.contains(value) else { return record }
-        // Leading zeros can make a number this long. Padding keeps it a number, and keeps other text from being one.
+        // A long value can still be a number, with leading zeros. The padding that makes the replacement differ from
+        // the compared values neither changes a number nor turns other text into a number.
         var short = Array((Int64(counter: value).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
         while compared.contains(short) { short.insert(UInt8(ascii: "0"), at: 1) }
         var record = record

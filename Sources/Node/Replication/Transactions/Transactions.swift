@@ -19,35 +19,36 @@ struct Transactions: Sendable {
 
     /// The leader's progress in resolving the transaction record left by earlier leaders.
     enum InheritedRecord: Sendable {
-        /// Too few members have reported their transaction records; these are the reports so far. No key may be read or
-        /// written.
+        /// Too few members have reported their transaction records. The associated value has the reports so far, by
+        /// member index. No key may be read or written.
         case unread([Int: Register?])
-        /// The listed transactions may have been chosen. The records of their keys, which are being queried, decide
-        /// that.
+        /// The listed transactions may have been chosen. The leader is querying the records of their keys to find out.
         case undecided(Register)
         /// Resolved, but this leader's own transaction record is not chosen yet.
         case decided
         case settled
     }
 
-    /// The limits of a transaction record, beyond which transactions wait. They are below
-    /// `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single transaction is always
-    /// admitted.
+    /// The key limit of a transaction record. Once this limit or `maximumBytes` is reached, further transactions wait.
+    /// It is below `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single
+    /// transaction is always admitted.
     static let maximumKeys = 5_000
-    /// Each transaction record repeats the unfinished transactions, and a full disk has little space for that.
+    /// The size limit of a transaction record. Each transaction record repeats the unfinished transactions, and a full
+    /// disk has little space for that.
     var maximumBytes = MachineSettings().transactionBytes
 
     var inherited = InheritedRecord.unread([:])
-    /// While `inherited` is undecided: the keys that a read quorum has yet to report. `found` has the records of the
-    /// reported keys.
+    /// The keys that a read quorum has yet to report, while `inherited` is `.undecided`. `found` has the records of the
+    /// keys that were reported.
     var missing: Set<Key> = []
     var found: [Key: Record] = [:]
-    /// In the order of their writes. A slice, because they usually finish in that order.
+    /// The open transactions, in the order of their writes. This is a slice, because they usually finish in that order.
     private(set) var open: ArraySlice<Open> = []
-    /// Includes keys that are only read, because the next leader has to query them all.
+    /// The total number of keys in `open`. It includes keys that are only read, because the next leader has to query
+    /// those too.
     private var keys = 0
     private(set) var bytes = 0
-    /// For each key, the number of unchosen or unresolved transactions that name it.
+    /// For each key, the number of unchosen or unresolved transactions that include it.
     private(set) var locks: [Key: Int] = [:]
     /// For each key, the newest write that has not been proposed to the members yet.
     var held: [Key: Record] = [:]
@@ -58,7 +59,7 @@ struct Transactions: Sendable {
     /// Whether a transaction record is in flight.
     var isInFlight = false
     /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. The
-    /// next transaction record replaces it.
+    /// next transaction record replaces theirs.
     var outdated: Electorate.Set = 0
     /// When the last transaction ended.
     var idleSince: UInt64 = 0
@@ -77,8 +78,9 @@ struct Transactions: Sendable {
 
     var isSettled: Bool { if case .settled = inherited { true } else { false } }
 
-    /// The keys of every transaction that a later leader may find in a transaction record. Their tombstones must be
-    /// kept, because a missing key would make a chosen transaction look as if it had never been chosen. O(keys).
+    /// The keys of every transaction that a later leader may find in a transaction record. The tombstones of these keys
+    /// must be kept, because a missing key would make a chosen transaction look as if it had never been chosen.
+    /// O(keys).
     var namedKeys: Set<Key> {
         var named: Set<Key> = []
         for entries in [open.map(\.entry), register?.entries ?? [], lastChosen?.entries ?? []] {
@@ -123,7 +125,7 @@ struct Transactions: Sendable {
     }
 
     /// Detaches these operations from their transactions, and returns those that were waiting for the transaction
-    /// record. They get no further response.
+    /// record. Their transactions no longer respond to them.
     mutating func abandon(_ operations: Set<UInt64>) -> [UInt64] {
         var abandoned: [UInt64] = []
         for index in open.indices {

@@ -13,23 +13,23 @@ struct ChangeLog: Sendable {
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
-    /// The log contains every chosen change with a higher version than this, up to `next`.
+    /// The version at which the log starts. The log contains every chosen change after it, up to `next`.
     private(set) var floor: Version
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
     /// The sequence number of the next proposal to report. All earlier proposals are chosen.
     private(set) var next: UInt64
-    /// Nothing is reported until the proposals up to this one are chosen, because they replaced records that can no
-    /// longer be reported.
+    /// The last proposal made before the log was created. Nothing is reported until all proposals up to it are chosen,
+    /// because they replaced records that can no longer be reported.
     let silentUpTo: UInt64
     private(set) var askedAt: UInt64
     private var prefixes = WatchedPrefixes()
-    /// Watchers' versions that name an unknown later leader, each with the confirmation round that will show whether
-    /// that leader exists.
+    /// The watchers' versions that have the ballot of an unknown later leader, each with the confirmation round that
+    /// will show whether that leader exists.
     private(set) var doubted: [Version: UInt64] = [:]
     private static let maximumDoubted = 256
-    /// Whether the log exists only so that it can continue the previous leader's log, if that arrives.
+    /// Whether the log has no watchers yet, and exists only to continue the previous leader's log if that log arrives.
     var isProvisional = false
     /// The last version of each earlier leader whose log this one continues.
     private var ends: [Version] = []
@@ -61,11 +61,11 @@ struct ChangeLog: Sendable {
         doubted[version] = round
     }
 
-    /// Forgets a doubted version once it has been checked, because the result is valid for one request only.
+    /// Removes a version from `doubted` once it has been checked, because the result is valid for one request only.
     mutating func endDoubt(of version: Version) { doubted[version] = nil }
 
-    /// Records that the proposal `next` is chosen. `change` is `nil` for a renewal, or if its record was already
-    /// reported or replaced.
+    /// Appends the proposal `next`, which has been chosen. `change` is `nil` for a renewal, or if the proposal's record
+    /// was already reported or replaced.
     mutating func tell(_ change: ChosenChange?) {
         next += 1
         // A probe's large value would displace the changes that watchers still need.
@@ -75,7 +75,7 @@ struct ChangeLog: Sendable {
         trim()
     }
 
-    /// Prepends older changes, given in ascending order. The log then reaches back to `version`, if they fit.
+    /// Prepends older changes, which must be in ascending order. If they fit, the log then starts at `version`.
     mutating func recover(_ older: [ChosenChange], downTo version: Version) {
         entries.insert(contentsOf: older, at: 0)
         bytes += older.reduce(0) { $0 + $1.bytes }
@@ -109,7 +109,8 @@ struct ChangeLog: Sendable {
         return !ends.contains { $0.ballot == version.ballot && $0 >= version }
     }
 
-    /// Drops a quarter of the entries at a time, because removing only the first entry would cost as much.
+    /// Drops the oldest entries if the log exceeds its limits. It drops a quarter at a time, because removing only the
+    /// first entry would cost as much.
     private mutating func trim() {
         guard entries.count > 1, entries.count > ChangeLog.maximumEntries || bytes > ChangeLog.maximumBytes else {
             return
@@ -142,7 +143,7 @@ struct ChangeLog: Sendable {
         return (entries[low..<end], end == entries.count)
     }
 
-    /// The changes of a watched prefix from after `version` up to `floor`; `nil` if one may be missing.
+    /// The changes of a watched prefix after `version` and up to `floor`; `nil` if a change may be missing.
     func droppedChanges(of prefix: [UInt8], after version: Version) -> [ChosenChange]? {
         prefixes.changes(of: prefix, after: version, upTo: floor)
     }

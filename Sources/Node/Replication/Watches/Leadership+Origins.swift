@@ -3,7 +3,8 @@ import KVProtocols
 /// Records information that watchers need later: which of this leader's writes came from a client, and which versions
 /// the other members had before its election.
 extension Leadership {
-    /// Must be called before the leader writes a key.
+    /// Returns the origin of a write, and records the write if the key is not known yet. Must be called before the
+    /// leader writes the key.
     func origin(
         of key: Key, isClients: Bool, recent: inout RecentChanges, store: some ReplicaStore
     ) -> RecentRecords.Origin {
@@ -16,13 +17,15 @@ extension Leadership {
         return .written
     }
 
-    /// Must be called before the members' newest version of the key is accepted as chosen, or restamped.
+    /// Records the members' newest version of the key. Must be called before that version is accepted as chosen, or
+    /// restamped.
     func settles(_ key: Key, _ version: Version, recent: inout RecentChanges, store: some ReplicaStore) {
         recent.settling = (key, version)
         if version > store.version(of: key).known ?? .zero { recent.learn(version, under: ballot) }
     }
 
-    /// Must be called with the versions of a key that the members had when this node was elected, or have now.
+    /// Records whether other members have a newer version of the key than this node. Must be called with the versions
+    /// that the members had when this node was elected, or have now.
     func learn(_ key: Key, held: [(Int, Version)], of replica: inout ReplicaState) {
         guard let me = replica.electorate.index(of: replica.me) else { return }
         let highest = held.filter { $0.0 != me && $0.1.ballot < ballot }.map(\.1).max() ?? .zero

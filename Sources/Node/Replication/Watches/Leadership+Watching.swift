@@ -2,13 +2,14 @@ public import KVProtocols
 
 /// A leader's response to a watcher that has received every change of the partition up to some version.
 public enum Changes: Hashable, Sendable {
-    /// Chosen changes, oldest first: all of them with the watched prefix up to the version `upTo`, and perhaps others.
+    /// Chosen changes, oldest first. They include every change with the watched prefix up to the version `upTo`, and
+    /// may include changes of other keys.
     case told([ChosenChange], upTo: Version)
-    /// There are more changes than this leader can report. The watch continues from this version.
+    /// Some changes can no longer be reported. The watch continues from `upTo`.
     case lost(upTo: Version)
     /// The node will be able to respond shortly.
     case notYet
-    /// The node is not the leader, or another node has been the leader since.
+    /// The node is not the leader, or a later leader has replaced it.
     case notLeading
 }
 
@@ -34,7 +35,8 @@ extension Leadership {
         {
             return response
         }
-        // Only numbers are read from the log. While a copy of the log exists, its next change would copy all entries.
+        // Copy only the numbers, not the log. While a copy of the log exists, the next change to the log would copy all
+        // its entries.
         guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
         guard let version else { return .told([], upTo: newest) }
@@ -56,11 +58,12 @@ extension Leadership {
         return .told((dropped ?? []) + changes, upTo: upTo)
     }
 
-    /// Checks a watcher's version that names a later leader.
+    /// Checks a watcher's version that has the ballot of a later leader.
     ///
     /// Either that leader exists, and this one was deposed, or the version is invalid: it was made up, or dates from
-    /// before the members' data directories were restored to an earlier state. It is proven invalid once R members
-    /// still accept this leader after the watch request. The result is then `nil`.
+    /// before the members' data directories were restored to an earlier state. The version is proven invalid once R
+    /// members have confirmed this leader after the watch request.
+    /// - Returns: the response for the watcher, or `nil` if the version is proven invalid.
     private mutating func doubt(_ version: Version, beacon: UInt64, now: UInt64) -> Changes? {
         guard now < confirmation.confirmedAt + 4 * beacon else { return .notLeading }
         if let round = log?.doubted[version] {
@@ -74,7 +77,7 @@ extension Leadership {
     }
 
     /// Recovers the changes between `version` and the start of the log from the recent changes that this node stored as
-    /// a follower. The result is `.absent` if one may be missing, or there are too many.
+    /// a follower. The result is `.absent` if a change may be missing, or there are too many changes.
     private mutating func recover(
         after version: Version, downFrom floor: Version, of replica: inout ReplicaState, store: some ReplicaStore
     ) -> Found<Void> {
@@ -103,7 +106,7 @@ extension Leadership {
     }
 
     /// The records for these versions of one key, in ascending order. They come from `kept`, and the newest may come
-    /// from the store. The result is `.absent` if one is no longer available.
+    /// from the store. The result is `.absent` if a record is no longer available.
     private func entries(
         _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout ReplicaState,
         store: some ReplicaStore
@@ -137,13 +140,14 @@ extension Leadership {
     /// A leader evaluates each write against the previous one, so the writes of one ballot take effect together or not
     /// at all. For each record that this node had when it was elected, there are three cases:
     ///
-    /// - It was chosen.
-    /// - This node restamped it.
+    /// - The record was chosen.
+    /// - This node restamped the record.
     /// - This node wrote the key for a client without knowing the record. No client has then seen the record, so it can
     ///   be treated as having taken effect.
     ///
-    /// Only records newer than the restamped one never took effect. For other leaders this is unknown: they may have
-    /// settled any record that does not have the same value.
+    /// The only records that never took effect are those newer than the restamped version. If the successor came from
+    /// another leader, this node cannot tell: unless both records have the same value, that leader may have settled any
+    /// record.
     private func chosen(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
         var chosen: [Record] = []
         var later: RecentRecords.Entry?
@@ -172,7 +176,7 @@ extension Leadership {
         log?.isProvisional = false
     }
 
-    /// Starts the log before the first proposal, so that it can continue the previous leader's.
+    /// Starts the log before the first proposal, so that it can continue the previous leader's log.
     mutating func expectLog(of replica: inout ReplicaState) {
         replica.logTransfer.follow(ballot)
         guard replica.logTransfer.isEnabled else { return }
@@ -185,17 +189,17 @@ extension Leadership {
         if let history = replica.logTransfer.takeHistory(replica.electorate) { log?.inherit(history, under: ballot) }
     }
 
-    /// Keeps the log for the next leader, unless a proposal that is not in it could still be committed.
+    /// Keeps the log for the next leader, unless a proposal that the log lacks could still be committed.
     func retireLog(of replica: inout ReplicaState) {
         guard replica.logTransfer.isEnabled, let log, !log.isProvisional, log.next == proposals.next else { return }
-        // The limit shrinks with the number of partitions, whose logs all share the links during a shutdown.
+        // The limit is lower with more partitions, because all their logs share the same links during a shutdown.
         replica.logTransfer.retire(
             log.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
             epoch: replica.state.membership.epoch)
     }
 
-    /// Appends the chosen changes that have no gap before them to the log. A transaction's changes are appended once
-    /// all of them are chosen. Returns whether there were any.
+    /// Appends the chosen changes to the log, up to the first unchosen proposal. A transaction's changes are appended
+    /// once all of them are chosen. Returns whether the log advanced.
     mutating func logChosenChanges() -> Bool {
         guard let first = log?.next else { return false }
         var start = first

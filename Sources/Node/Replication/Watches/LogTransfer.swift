@@ -2,7 +2,7 @@ public import KVProtocols
 
 /// The end of the change log of a leader that stepped down with all its proposals committed.
 public struct ChangeHistory: Hashable, Sendable {
-    /// `changes` has every committed change after this version, in order.
+    /// The version at which the history starts. `changes` has every committed change after it, in order.
     public var floor: Version
     public var changes: [ChosenChange]
     /// The last version of each leader that kept this log, in order.
@@ -17,15 +17,16 @@ public struct ChangeHistory: Hashable, Sendable {
 
 /// Passes the change log from one leader to the next, so that watches continue without a reset.
 ///
-/// The log has a gap if a third leader committed anything between the two. Each replica therefore adds to its promise
-/// the last leader that it followed. The new leader uses the log only if every write quorum contains a replica that
-/// followed no later leader than the log's.
+/// The log has a gap if a third leader committed anything between the two. With its promise, each replica therefore
+/// reports the last leader that it followed. The new leader uses the log only if every write quorum contains a replica
+/// that followed no leader later than the one that wrote the log.
 struct LogTransfer: Sendable {
     /// How long a new leader keeps watches waiting for the log, in milliseconds.
     static let timeout: UInt64 = 3_000
 
     var isEnabled = false
-    /// This replica has stored nothing for a later leader. Unlike the promise, a failed election does not raise it.
+    /// The ballot of the latest leader that this replica followed. The replica has stored nothing for a later leader.
+    /// Unlike the promise, this ballot is not raised by a failed election.
     private var followed: Ballot
     private var retired: (history: ChangeHistory, epoch: UInt64)?
     private var election: Election?
@@ -44,10 +45,11 @@ struct LogTransfer: Sendable {
         }
     }
 
-    /// - Parameter promised: bounds the leaders that this replica followed before it restarted.
+    /// - Parameter promised: an upper bound for the ballots that this replica followed before it restarted.
     init(promised: Ballot) { followed = promised }
 
-    /// Must be called before anything is stored for this leader, which may be this node.
+    /// Records that this replica follows `leader`, which may be this node. Must be called before anything is stored for
+    /// that leader.
     mutating func follow(_ leader: Ballot) {
         guard leader > followed else { return }
         (followed, retired) = (leader, nil)
@@ -67,7 +69,7 @@ struct LogTransfer: Sendable {
 
     mutating func receive(_ leader: Ballot, _ history: ChangeHistory?, from node: NodeID, for ballot: Ballot) {
         guard var current = election, current.ballot == ballot else { return }
-        // A repeated promise can name the new leader itself.
+        // Keep the lowest ballot, because a repeated promise can report the new leader itself.
         current.followed[node] = min(leader, current.followed[node] ?? leader)
         if !current.isHistoryTaken, let end = history?.ends.last, end.ballot < ballot,
             end > current.history?.ends.last ?? .zero
@@ -86,7 +88,8 @@ struct LogTransfer: Sendable {
         }
     }
 
-    /// Returns the log, once, when it is proven to end where the new leader begins.
+    /// Returns the previous leader's log when it is proven to end where the new leadership begins. Later calls return
+    /// `nil`.
     mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
         guard let current = election, !current.isHistoryTaken, let end = current.history?.ends.last,
             current.directlyFollows(end.ballot, electorate)
@@ -96,7 +99,8 @@ struct LogTransfer: Sendable {
         return current.history
     }
 
-    /// Whether this node's election proves that nothing was committed since `end`. `nil` while it still may.
+    /// Whether this node's election proves that nothing was committed since `end`. The result is `nil` while
+    /// outstanding responses could still prove it.
     func directlyFollows(_ end: LeadershipEnd, in membership: Membership, _ electorate: Electorate, lost: [NodeID])
         -> Bool?
     {
@@ -112,7 +116,8 @@ struct LogTransfer: Sendable {
         return retired.history
     }
 
-    /// Only the quorums of consecutive memberships intersect, and not those of a recovery.
+    /// Whether the quorums of `membership` intersect those of the membership with this epoch. That holds only for the
+    /// same or consecutive memberships, and never for a recovery.
     private static func intersects(_ membership: Membership, epoch: UInt64) -> Bool {
         membership.epoch &- epoch <= 1 && membership.previousQuorum != .recovery
     }

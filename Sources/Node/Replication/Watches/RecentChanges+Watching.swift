@@ -18,8 +18,8 @@ extension RecentChanges {
     /// Must be called when this node, as the leader, knows every key.
     mutating func complete() { _ = unseen.endLeading(isComplete: true) }
 
-    /// Marks the history before this ballot as incomplete, because a change may have been chosen that the members here
-    /// have not seen.
+    /// Marks the history before this ballot as incomplete, because a change may have been chosen that the current
+    /// members have not seen.
     mutating func forget(before ballot: Ballot) {
         guard let complete = completeAfter else { return }
         completeAfter = max(complete, Version(ballot: ballot, sequence: 0))
@@ -48,7 +48,7 @@ extension RecentChanges {
         /// The remembered versions, ascending.
         var versions: [Version]
         /// Whether the key's version decreased on this node, because its record was corrupt and was replaced by another
-        /// member's. If only this node had the higher version, it was never chosen.
+        /// member's record. If only this node had the higher version, that version was never chosen.
         var hasSteppedBack: Bool
     }
 
@@ -59,7 +59,7 @@ extension RecentChanges {
             for change in part {
                 let higher = [change.before, change.after].compactMap { $0 }.filter { $0 > version }
                 var entry = found[change.key] ?? ([], .zero, false)
-                // A record that became unreadable leaves no change; only its replacement does.
+                // No change is recorded when a record becomes unreadable, only when it is replaced.
                 if let after = change.after, after < entry.highest || after < change.before ?? .zero {
                     entry.hasSteppedBack = true
                 }
@@ -78,9 +78,9 @@ extension RecentChanges {
     /// `version`.
     ///
     /// A change that was overwritten before it reached this node left a gap in its leader's sequence numbers, unless it
-    /// was that leader's last change. There must therefore be no change from a later leader, which could have
-    /// overwritten that last one without a trace. Changes that were never overwritten were present when this node
-    /// compared every key. Those that this node overwrote at that time, without reading them, are in `unseen`.
+    /// was that leader's last change. A later leader could have overwritten such a last change without a trace, so
+    /// there must be no change from a later leader. Changes that were never overwritten were present when this node
+    /// compared every key. The changes that this node overwrote at that time, without reading them, are in `unseen`.
     func hasAllChanges(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []
@@ -97,7 +97,8 @@ extension RecentChanges {
         }
     }
 
-    /// Whether a change with this version is known. A leader that knows every key has seen the newest change of each.
+    /// Whether a change with this version is known. A leader that knows every key has seen the newest change of each
+    /// key.
     private func hasSeenChange(of version: Version) -> Bool {
         version.sequence == 0 || version == completeAfter || unseen.versions.contains(version)
             || older.contains { $0.after == version || $0.before == version }

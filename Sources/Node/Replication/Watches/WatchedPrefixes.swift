@@ -3,20 +3,23 @@ import KVProtocols
 /// Extends a `ChangeLog` into the past for the prefixes that are being watched, so that a burst of writes to other keys
 /// does not make their watchers miss changes.
 struct WatchedPrefixes: Sendable {
-    /// Each dropped change is compared with every prefix. Watchers of further prefixes have only the log.
+    /// The maximum number of prefixes, which is limited because each dropped change is compared with every prefix.
+    /// Watchers of further prefixes have only the log.
     static let maximumPrefixes = 256
     static let maximumEntries = 256
     /// The limit for the total size of keys and values.
     static let maximumBytes = 64 << 10
 
-    /// `entries` has every dropped change of a prefix after its `floor`.
+    /// The watched prefixes. For each of them, `entries` has every dropped change after its `floor`.
     private var prefixes: [[UInt8]: (floor: Version, askedAt: UInt64)] = [:]
-    /// In ascending order of versions.
+    /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
-    /// The newest change that the log has dropped. It may recover older ones, and drop them again.
+    /// The version of the newest change that the log has dropped. The log may recover older changes, and drop them
+    /// again.
     private var newest = Version.zero
 
+    /// Records a watch request for the keys with this prefix.
     /// - Parameter floor: the log's floor.
     mutating func watch(_ prefix: [UInt8], floor: Version, now: UInt64) {
         // A watcher of all keys would only displace the changes that other watchers need.
@@ -34,7 +37,7 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// Receives the oldest change of the log when the log drops it.
+    /// Keeps a change that the log is dropping, if it has a watched prefix.
     mutating func keep(_ change: ChosenChange) {
         guard change.record.version > newest else { return }
         newest = change.record.version
@@ -58,7 +61,7 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// The changes of a prefix from after `version` up to the log's `floor`; `nil` if one may be missing.
+    /// The changes of a prefix after `version` and up to the log's `floor`; `nil` if a change may be missing.
     func changes(of prefix: [UInt8], after version: Version, upTo floor: Version) -> [ChosenChange]? {
         guard prefixes.contains(where: { $0.value.floor <= version && prefix.starts(with: $0.key) }) else { return nil }
         return entries.filter { $0.record.version > version && $0.record.version <= floor && $0.key.hasPrefix(prefix) }
@@ -66,6 +69,6 @@ struct WatchedPrefixes: Sendable {
 }
 
 extension ChosenChange {
-    /// The size of its key and value.
+    /// The total size of the change's key and value.
     var bytes: Int { key.bytes.count + (record.value?.count ?? 0) }
 }

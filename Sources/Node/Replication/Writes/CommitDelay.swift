@@ -1,7 +1,7 @@
 /// Measures how long a leader's proposals take to commit, by timing consecutive groups of them. It is used only for
 /// status reporting. Times are in milliseconds, with the precision of a tick.
 struct CommitDelay: Sendable {
-    /// The current group consists of the proposals before this one.
+    /// The sequence number of the first proposal after the current group.
     private var end: UInt64 = 0
     private var begunAt: UInt64?
     private var previous: UInt64 = 0
@@ -13,6 +13,6 @@ struct CommitDelay: Sendable {
         begunAt = firstUncommitted < next ? now : nil
     }
 
-    /// The time of the current group or the previous one, whichever is longer.
+    /// The duration of the current group or of the previous group, whichever is longer.
     func milliseconds(now: UInt64) -> UInt64 { max(previous, now - (begunAt ?? now)) }
 }

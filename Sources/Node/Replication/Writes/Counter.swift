@@ -1,6 +1,6 @@
 extension Int64 {
-    /// The number in a stored value: an optional sign and decimal digits. A value can have many megabytes, so it is not
-    /// converted to a string, which is especially slow for bytes that are not UTF-8.
+    /// Parses a stored value as a number: an optional sign and decimal digits. A value can be many megabytes long, so
+    /// it is not converted to a string, which is especially slow for bytes that are not UTF-8.
     init?(counter value: [UInt8]) {
         let isNegative = value.first == UInt8(ascii: "-")
         let digits = value.dropFirst(isNegative || value.first == UInt8(ascii: "+") ? 1 : 0)

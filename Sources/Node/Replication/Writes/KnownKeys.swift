@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The keys whose committed record a leader knows to be in its own store (rule 3).
 struct KnownKeys: Sendable {
-    /// Every key is known to be chosen in every member set in force.
+    /// Whether every key is known to be chosen in every active member set.
     private(set) var isComplete = false
     /// The keys that are known so far. Empty once `isComplete` is set.
     private var learned: Set<Key> = []

@@ -2,8 +2,8 @@ import KVProtocols
 
 /// A query for the members' records of one key (rule 3).
 struct KeyQuery: Sendable {
-    /// The number of the query. A response to an earlier query for the key may predate this leader's own write. It must
-    /// not count for this query, which was sent because that write can no longer be read.
+    /// The number of this query. A response to an earlier query for the key may predate this leader's own write. Such a
+    /// response must not count, because this query was sent after that write became unreadable.
     let round: UInt64
     /// Whether the leader has queued its own response, which waits for its disk. That response cannot be lost, so it is
     /// sent only once.
@@ -94,15 +94,15 @@ extension Leadership {
         _ key: Key, _ query: KeyQuery, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         queries[key] = nil
-        // A write of this leader overtook the query; once chosen, it makes the key known.
+        // A write of this leader overtook the query. Once that write is chosen, the key is known.
         guard !proposals.isInFlight(key) else { return }
         guard !isLocked(key) else {
             let newest = query.records.values.max { $0.version < $1.version }
             return found(newest, of: key, replica: &replica, in: &turn)
         }
         guard let best = query.records.values.max(by: { $0.version < $1.version }) else {
-            // The key is absent on R members of every set, so no record was ever chosen. A record that a single member
-            // may have never counts.
+            // The key is absent on R members of every set, so no record was ever chosen. A record that an individual
+            // member may still have never counts as chosen.
             markMayLack(key, of: replica.electorate.everyone & ~query.responded)
             if case .absent = turn.store.version(of: key) {
                 becameKnown(key, of: &replica, in: &turn)
@@ -120,8 +120,9 @@ extension Leadership {
         settle(key, best, holders: holders, of: &replica, in: &turn)
     }
 
-    /// Rule 3. A record that is already chosen becomes known. One that was chosen by the previous members of a move is
-    /// copied. Any other record is not known to be chosen, and is restamped.
+    /// Settles a key by rule 3, given its newest reported record. If the record is already chosen, the key becomes
+    /// known. If the record was chosen by the previous members of a move, it is copied. Otherwise it is not known to be
+    /// chosen, and is restamped.
     mutating func settle(
         _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

@@ -11,7 +11,7 @@ struct LocalDiskWait: Sendable {
 /// Tracks which members lack acknowledged writes. The result is for operators, and for components that rely on the
 /// other members. The state machine never bases a decision on it.
 extension Leadership {
-    /// The members that are in sync and are not overdue in acknowledging a chosen proposal.
+    /// The members that are in sync and have no overdue acknowledgement of a chosen proposal.
     func keepingUp(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         let owing = owing(everyone: everyone, timeout: timeout)
         return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~owing

@@ -31,7 +31,8 @@ extension Leadership {
 
     private func refusal(of operation: Operation, replica: inout ReplicaState) -> Refusal? {
         if closing != nil { return .electing }
-        // Until it knows every key, a leader needs a write quorum for reads too, to prove their records committed.
+        // Until it knows every key, a leader needs a write quorum for reads too, to prove that their records are
+        // committed.
         if let refusal = replica.quorumRefusal(isWrite: operation.isWrite || !isComplete) { return refusal }
         return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
@@ -95,7 +96,8 @@ extension Leadership {
         }
     }
 
-    /// Responds to an operation that only reveals values, after a confirmation and once those values are chosen.
+    /// Responds to an operation that only reveals values. The response waits for a confirmation, and until those values
+    /// are chosen.
     /// - Parameter unchosen: a key whose value is not chosen yet.
     mutating func show(_ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>)
     {
@@ -108,8 +110,8 @@ extension Leadership {
         }
     }
 
-    /// Expiry is a write: once a key has been reported as absent, it must stay absent regardless of another leader's
-    /// clock.
+    /// Writes a tombstone if the key's record has expired. Expiry is a write, because a key that has been reported as
+    /// absent must stay absent regardless of another leader's clock.
     /// - Returns: `true` if the response has to wait for that write.
     private mutating func expireIfDue(
         _ waiting: Waiting, _ key: Key, _ current: Record?, of replica: inout ReplicaState,
@@ -133,8 +135,8 @@ extension Leadership {
     /// Resumes the operations that waited for this key.
     mutating func wake(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let parked = waiters.takeParked(on: key) else { return }
-        // Transactions and single-key writes block each other, so they take turns in groups. In order of arrival, each
-        // change between the two kinds would cost a sync.
+        // Transactions and single-key writes block each other, so they take turns in groups. If they ran in order of
+        // arrival, each switch between the two kinds would cost a sync.
         let isIdle = !proposals.isInFlight(key) && !isLocked(key)
         var second: [Waiting] = []
         for waiting in parked {

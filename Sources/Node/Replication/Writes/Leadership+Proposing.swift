@@ -93,8 +93,8 @@ extension Leadership {
 
     // MARK: - Trimming and resending
 
-    /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` that only a quorum has.
-    /// When it drops one of those, it records which members may need a walk.
+    /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` proposals that only a
+    /// quorum has. When such a proposal is dropped, records which members may need a walk.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
         let recently: UInt64 = now - min(now, replica.settings.retransmit)
@@ -153,10 +153,11 @@ extension Leadership {
         round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
     }
 
-    /// Counts the votes for a key's newer proposal as votes for the older one.
+    /// Counts the votes for a key's newer proposal as votes for its older proposal.
     ///
-    /// A superseded proposal is never resent, because it would replace the newer record on a member where that record
-    /// is corrupt. A member that stored the newer record would not store the older one, so its vote counts for both.
+    /// A superseded proposal is never resent, because it would replace the newer record on a member where the newer
+    /// record is corrupt. A member that stored the newer record would not store the older one, so its vote counts for
+    /// both.
     private mutating func inherit(
         _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {

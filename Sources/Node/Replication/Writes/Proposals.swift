@@ -23,7 +23,7 @@ struct Proposals: Sendable {
         /// to one transaction.
         var together: UInt16 = 1
         var isChosen = false
-        /// A renewal, which is left out of the change log.
+        /// Whether this is a renewal, which is left out of the change log.
         var isSilent: Bool = false
         var sentAt: UInt64
     }
@@ -36,7 +36,7 @@ struct Proposals: Sendable {
         case released
     }
 
-    /// `flights[i]` has the sequence number `firstSequence + i`.
+    /// The proposals. `flights[i]` has the sequence number `firstSequence + i`.
     private var flights: [Flight] = []
     private var firstSequence: UInt64 = 1
     /// The number of trimmed entries at the front of `flights`. They are removed in batches.
@@ -44,7 +44,7 @@ struct Proposals: Sendable {
     /// For each key, the newest proposal that was sent, until that proposal is chosen.
     private var newest: [Key: UInt64] = [:]
     private(set) var unchosen = 0
-    /// All proposals before this one are chosen.
+    /// The sequence number of the first unchosen proposal, or `next` if all are chosen.
     private(set) var firstUnchosen: UInt64 = 1
 
     /// The sequence number of the next proposal.
@@ -68,7 +68,8 @@ struct Proposals: Sendable {
 
     func isInFlight(_ key: Key) -> Bool { newest[key] != nil }
 
-    /// Whether a failover could still undo the key's newest sent proposal. It cannot undo a chosen transaction's write.
+    /// Whether a failover could still undo the key's newest sent proposal. A failover cannot undo a write of a chosen
+    /// transaction.
     func isUncommitted(_ key: Key) -> Bool { newest[key].map { flights[position($0)].part != .released } ?? false }
 
     /// The last retained proposal of each key, excluding held writes. O(retained).
@@ -104,7 +105,7 @@ struct Proposals: Sendable {
 
     // MARK: - Choosing
 
-    /// Adds acknowledgements. Accepts any sequence number, because it may come from a peer.
+    /// Adds acknowledgements to a proposal. Accepts any sequence number, because the number may come from a peer.
     /// - Returns: all acknowledgements of the proposal, or `nil` if none is new or the proposal is unknown.
     @discardableResult
     mutating func acknowledge(_ sequence: UInt64, by members: Electorate.Set) -> Electorate.Set? {
@@ -116,7 +117,7 @@ struct Proposals: Sendable {
         return acks
     }
 
-    /// Must be called only once for a proposal.
+    /// Marks a proposal as chosen. Must be called only once for each proposal.
     mutating func choose(_ sequence: UInt64) {
         flights[position(sequence)].isChosen = true
         unchosen -= 1
@@ -133,7 +134,7 @@ struct Proposals: Sendable {
     /// Frees the record of a chosen proposal.
     mutating func dropRecord(_ sequence: UInt64) { flights[position(sequence)].record = nil }
 
-    /// Detaches these operations from their unchosen proposals, and returns the ones it found.
+    /// Detaches these operations from their unchosen proposals, and returns the operations that it found.
     mutating func abandon(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
         var abandoned: [(id: UInt64, acks: Electorate.Set)] = []
         for position in position(firstUnchosen)..<flights.count {
@@ -144,10 +145,13 @@ struct Proposals: Sendable {
         return abandoned
     }
 
-    /// Trims chosen proposals before `limit` from the front. A proposal that some members have not acknowledged is
-    /// trimmed only while more than `maximumTail` are retained, or 16 times as many if it was sent after `recently`:
-    /// under load, the slower follower is that far behind without needing a repair.
-    /// - Returns: the next such proposal's key and the members that need repair. Call again until the result is `nil`.
+    /// Trims chosen proposals before `limit` from the front.
+    ///
+    /// A proposal that some members have not acknowledged is trimmed only while more than `maximumTail` proposals are
+    /// retained. If the proposal was sent after `recently`, the threshold is 16 times as high, because under load the
+    /// slower follower can be that far behind without needing a repair.
+    /// - Returns: the key of the next trimmed proposal that some members lack, and those members, which need repair.
+    ///   Call again until the result is `nil`.
     mutating func trim(
         before limit: UInt64, everyone: Electorate.Set, maximumTail: Int, recently: UInt64 = .max
     ) -> (key: Key, missing: Electorate.Set)? {
@@ -166,8 +170,8 @@ struct Proposals: Sendable {
         return nil
     }
 
-    /// O(proposals from `firstUnchosen` on). Of the chosen prefix, which grows long while a member is down, only the
-    /// last proposal is checked.
+    /// Describes each violated invariant. Cost: O(proposals from `firstUnchosen` on). The chosen prefix grows long
+    /// while a member is down, so only its last proposal is checked.
     func checkInvariants(electorate: Electorate) -> [String] {
         guard firstSequence + UInt64(head) <= firstUnchosen, firstUnchosen <= next else {
             return ["the first unchosen proposal \(firstUnchosen) is out of range"]

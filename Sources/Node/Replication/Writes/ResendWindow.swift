@@ -1,14 +1,14 @@
 /// Limits how much is resent to a member with unacknowledged requests. A member that responds gets a large window, and
-/// one that does not gets fewer resends, less often.
+/// a silent member gets fewer resends, less often.
 ///
-/// An open connection loses nothing, so a member that is silent on one is busy, or cannot store records because its
-/// disk is full. Resending everything to it four times a second would take network and CPU time that the other members
-/// need. After a round without any response, the window drops to its minimum and the interval doubles. Responses double
-/// the window, as after a TCP timeout (RFC 5681).
+/// An open connection loses nothing, so a member that is connected but silent is either busy, or cannot store records
+/// because its disk is full. Resending everything to it four times a second would take network and CPU time that the
+/// other members need. After a round without any response, the window drops to its minimum and the interval doubles.
+/// Responses double the window, as after a TCP timeout (RFC 5681).
 struct ResendWindow: Hashable, Sendable {
     static let largestWindow = 256
     private static let smallestWindow = 4
-    /// The limit of value bytes in one round; a single larger value is still sent.
+    /// The limit for the total size of the values in one round; a single larger value is still sent.
     private static let largestBytes = 4 << 20
     /// The longest interval, as a multiple of the shortest.
     private static let longest: UInt64 = 8

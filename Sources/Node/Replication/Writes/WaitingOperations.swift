@@ -5,11 +5,12 @@ struct Waiting: Sendable {
     let id: UInt64
     let operation: Operation
     let wall: UInt64
-    /// Leadership must be confirmed by this round or a later one, sent after the operation arrived.
+    /// The round that must confirm the leadership for this operation; a later round also counts. The round is sent
+    /// after the operation arrived.
     var round: UInt64?
-    /// A barrier waits for all proposals up to this one.
+    /// For a barrier, the last proposal that it waits for.
     var upTo: UInt64 = 0
-    /// The first round for which versions of its keys were claimed; 0 before that.
+    /// The first round in which versions of the operation's keys were claimed; 0 if none were claimed yet.
     var claimedIn: UInt64 = 0
     var claimedKeys: Int = 0
 }
@@ -27,10 +28,10 @@ struct WaitingOperations: Sendable {
     private var barriers: [Waiting] = []
     private var pendingReads = PendingReads()
 
-    /// O(1).
+    /// The number of waiting operations. O(1).
     var count: Int { parkedCount + confirming.count - confirmingHead + barriers.count + pendingReads.reads.count }
 
-    /// Sorted, so that runs are reproducible.
+    /// The IDs of the waiting operations, sorted so that runs are reproducible.
     var ids: [UInt64] {
         var ids = pendingReads.reads.map { $0.id }
         forEachUndecided { ids.append($0.id) }
@@ -54,7 +55,7 @@ struct WaitingOperations: Sendable {
 
     // MARK: - Waiting for a key
 
-    /// In ascending order.
+    /// The keys that have waiting operations, in ascending order.
     var parkedKeys: [Key] { parked.keys.sorted() }
 
     func hasParked(on key: Key) -> Bool { parkedCount != 0 && parked[key] != nil }
@@ -99,7 +100,7 @@ struct WaitingOperations: Sendable {
 
     // MARK: - Waiting for proposals
 
-    /// Returns `false` if the pending reads have reached their memory limit.
+    /// Adds a pending read. Returns `false` if the pending reads have reached their memory limit.
     mutating func addRead(_ read: PendingReads.Read) -> Bool { pendingReads.add(read) }
 
     /// Takes the next read that depends only on proposals before `sequence`.
@@ -118,7 +119,8 @@ struct WaitingOperations: Sendable {
 
     // MARK: - All queues
 
-    /// Removes these operations. Returns the ones it found, sorted by ID, each with the key it was parked on, if any.
+    /// Removes these operations. Returns those that it found, sorted by ID, each with the key that it was parked on, if
+    /// any.
     mutating func remove(_ ids: Set<UInt64>) -> [(id: UInt64, key: Key?)] {
         var removed = pendingReads.remove(ids).map { (id: $0, key: Key?.none) }
         func remaining(_ queue: ArraySlice<Waiting>, on key: Key? = nil) -> [Waiting] {

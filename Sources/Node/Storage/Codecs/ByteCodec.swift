@@ -43,7 +43,8 @@ struct FixedWriter {
     private let buffer: UnsafeMutableRawBufferPointer
     private var offset: Int = 0
 
-    /// Stops the process unless `write` fills the memory exactly, because a gap would make the encoding unreadable.
+    /// Passes a writer for `buffer` to `write`. Traps unless `write` fills the buffer exactly, because a gap would make
+    /// the encoding unreadable.
     @inline(__always)
     static func fill(_ buffer: UnsafeMutableRawBufferPointer, _ write: (inout FixedWriter) -> Void) {
         var writer = FixedWriter(buffer)

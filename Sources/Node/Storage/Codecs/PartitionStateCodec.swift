@@ -5,11 +5,12 @@ import KVProtocols
 ///     u8 format (1 or 2) | u64 membership epoch | members | u8 whether previous follows | previous | joined
 ///     | u64 promised counter | u32 promised node | u64 purge epoch
 ///
-/// where a list of nodes is u16 count, then u32 each, and `joined` is u16 count, then u32 node and u64 epoch each.
+/// A list of nodes is a u16 count, followed by a u32 per node. `joined` is a u16 count, followed by a u32 node and a
+/// u64 epoch per entry.
 ///
-/// Format 2 ends with the quorum sizes of the membership, one byte each: write and read of the members, then of the
-/// previous ones, 0 where there are none. Only states with such sizes use it, so that binaries of level 5 can read all
-/// other states.
+/// Format 2 ends with the membership's quorum sizes, one byte each: the write and read sizes of the members, then those
+/// of the previous members. A missing size is 0. Only states with quorum sizes use format 2, so that binaries of level
+/// 5 can read all other states.
 enum PartitionStateCodec {
     private static let unsized: UInt8 = 1
     private static let sized: UInt8 = 2
@@ -39,7 +40,7 @@ enum PartitionStateCodec {
         return writer.bytes
     }
 
-    /// `nil` when the bytes are not exactly one state.
+    /// Decodes a state. Returns `nil` unless the bytes are exactly one state.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> PartitionState? {
         var reader = ByteReader(bytes)
         guard let format = reader.integer(UInt8.self), unsized...sized ~= format,

@@ -40,7 +40,8 @@ enum RegisterCodec {
         }
     }
 
-    /// `nil` if the bytes are not exactly one transaction record, or a record does not match its checksum.
+    /// Decodes a transaction record. Returns `nil` if the bytes are not exactly one transaction record, or a record
+    /// does not match its checksum.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> Register? {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt8.self) == format, let version = version(&reader),
@@ -68,6 +69,7 @@ enum RegisterCodec {
         return KeyRecord(key: key, record: record)
     }
 
+    /// Decodes a u32 count and that many elements.
     /// - Parameter length: the minimum size of an element, so that a count cannot allocate more memory than the
     ///   remaining bytes justify.
     private static func list<Element>(

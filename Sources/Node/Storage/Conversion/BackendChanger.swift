@@ -1,17 +1,18 @@
 import KVProtocols
 import Synchronization
 
-/// Converts a data directory to another backend, or compacts it, while its process continues to serve requests.
+/// Converts a data directory to another backend, or compacts it, while the process that uses the directory continues to
+/// serve requests.
 ///
 /// The data is copied twice: to `.kv/staging`, and then back to the data directory, where users and older releases
-/// expect it. Moving the files would be faster, but a backend must be closed for that, and reads would have to wait
-/// until it has reopened. Each copy is compared with its source and with the stored digests before the source is
+/// expect it. Moving the files back would be faster, but the backend must be closed for a move, and reads would have to
+/// wait until it has reopened. Each copy is compared with its source and with the stored digests before the source is
 /// deleted. After a crash, the copy that was in progress starts over.
 package final class BackendChanger: Sendable {
     /// A type of backend with its options.
     package struct Choice: Sendable {
         package var type: String
-        /// The name to show, which a plugin chooses itself.
+        /// The display name. A plugin chooses its own.
         package var name: String
         package var files: BackendFiles
         /// Opens or creates the store in a directory.
@@ -32,11 +33,11 @@ package final class BackendChanger: Sendable {
         package var partitions: Int
         /// The free disk space, in bytes, that a copy must leave.
         package var reserveBytes = 0
-        /// Set if nothing writes to the backend until `finishNow` has returned.
+        /// Whether the caller guarantees that nothing writes to the backend until `finishNow` has returned.
         package var isIdle = false
-        /// The names of the metadata in the node's scope, apart from the storage's own.
+        /// Returns the names of the node's metadata entries, excluding the entries that the storage layer owns.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
-        /// See `DataDirectory.removeLeftovers`.
+        /// Describes the leftover store in a directory, if any; see `DataDirectory.removeLeftovers`.
         package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.
         package var notify: @Sendable (BackendChange) -> Void = { _ in }
@@ -54,7 +55,7 @@ package final class BackendChanger: Sendable {
 
     private struct State {
         var current: Choice
-        /// Set while there is work to do, or to retry.
+        /// The backend to change to; `nil` unless a change is pending or must be retried.
         var target: Choice?
         var change: BackendChange?
         var isStopping = false
@@ -93,8 +94,8 @@ package final class BackendChanger: Sendable {
     /// The latest change, which may have ended.
     package var change: BackendChange? { state.look { $0.change } }
 
-    /// Does pending and later work on a thread, until `stop` is called or the backend is closed. A failed conversion is
-    /// retried after 10 seconds, and then at growing intervals.
+    /// Starts a thread that performs the pending change and any later ones, until `stop` is called or the backend is
+    /// closed. A failed conversion is retried after 10 seconds, and then at growing intervals.
     package func start() throws(StorageError) {
         let started = try WorkerThread("kv-changer") { [self] in run() }
         thread.locked { $0 = started }
@@ -128,7 +129,7 @@ package final class BackendChanger: Sendable {
         }
     }
 
-    /// Makes one attempt at the pending change on the calling thread. `change` has the outcome.
+    /// Makes one attempt at the pending change on the calling thread. The outcome is reported in `change`.
     package func finishNow() {
         guard let target = state.look({ $0.target }) else { return }
         do throws(StorageError) {
@@ -165,7 +166,8 @@ package final class BackendChanger: Sendable {
         if let change { settings.notify(change) }
     }
 
-    /// Copies the data to its other location (staging or the data directory), and deletes it from the current one.
+    /// Copies the data to its other location (the staging directory or the data directory), and deletes it from the
+    /// current location.
     private func move(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError) {
         // After a switch with an unknown outcome, the other location must not be touched.
         guard try !backend.dropCopy().isNeeded else {
@@ -197,8 +199,9 @@ package final class BackendChanger: Sendable {
         try directory.removeLeftovers(find: settings.findLeftover)
     }
 
-    /// Opens and claims the store for a copy.
-    /// - Returns: `nil` if the target's options name the store that is in use. Discarding it would destroy the data.
+    /// Opens the store for a copy, and marks it as belonging to this data directory.
+    /// - Returns: `nil` if the target's options refer to the store that is in use. Discarding that store as a failed
+    ///   copy would destroy the data.
     private func openCopy(to target: Choice, in path: String) throws(StorageError) -> (any StorageBackend)? {
         let copy: any StorageBackend
         do throws(StorageError) {
@@ -212,7 +215,7 @@ package final class BackendChanger: Sendable {
         do throws(StorageError) {
             if let isEmpty = try inspect(ownership, of: target) {
                 isOwn = true
-                // An interrupted copy has left records that may have been deleted since.
+                // Wipe the records of an interrupted copy, because some may have been deleted from the source since.
                 if !isEmpty { try copy.apply((0..<settings.partitions).map { .wipe(PartitionID(UInt16($0))) }) }
                 try ownership.claim(for: directory.identity)
                 return copy
@@ -225,10 +228,12 @@ package final class BackendChanger: Sendable {
         return nil
     }
 
-    /// - Returns: whether the store for a copy is empty, or `nil` if it is the store that is in use.
-    /// - Throws: `.foreign` if it has data that is not from an interrupted copy.
+    /// Checks whether the target's store may be used for a copy.
+    /// - Returns: whether the store is empty, or `nil` if it is the store that is in use.
+    /// - Throws: `.foreign` if the store has data that is not from an interrupted copy.
     private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
-        // The source is read first. If it has already served, a store that has not served cannot be the same store.
+        // The source is checked first. If the source has already served, a target that has not served cannot be the
+        // same store.
         let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
         let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }
@@ -237,8 +242,8 @@ package final class BackendChanger: Sendable {
         return false
     }
 
-    /// Creates the empty copy, and runs every check that needs no records in it.
-    /// - Returns: `false` if there is no second store. See `openCopy`.
+    /// Creates the empty copy, and runs all checks that are possible before records are copied.
+    /// - Returns: `false` if there is no second store; see `openCopy`.
     private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> Bool {
         try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
         let path = try directory.makeCopyPath()
@@ -278,7 +283,7 @@ package final class BackendChanger: Sendable {
 
     private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
         if !directory.currentMark.isStaged {
-            // The second copy is as large as the first, and gets the space of the original.
+            // The second copy will be as large as the first, and can use the space that the original frees.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
             try space.require(size - min(size, backend.statistics().bytesOnDisk))
         }

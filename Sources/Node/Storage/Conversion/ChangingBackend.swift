@@ -1,12 +1,12 @@
 import KVProtocols
 import Synchronization
 
-/// A backend that can be replaced by a copy of itself while it is in use. Reads never wait for the copy; batches take
-/// turns with its steps.
+/// A backend that can be replaced by a copy of itself while it is in use. Reads never wait for the copy. Write batches
+/// alternate with the steps of the copy.
 ///
-/// `@unchecked Sendable`: `writing` is touched only inside `inTurn`.
+/// `@unchecked Sendable`: `writing` is accessed only inside `inTurn`.
 package final class ChangingBackend: StorageBackend, @unchecked Sendable {
-    /// A backend and the calls that are reading it.
+    /// A backend, and the number of calls that are reading it.
     private final class Served: Sendable {
         let backend: any StorageBackend
         let capabilities: BackendCapabilities
@@ -20,11 +20,13 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     private struct Writing {
         var copy: LiveCopy?
-        /// Why `copy` no longer follows the backend.
+        /// The error that stopped `copy` from tracking the backend's writes.
         var copyFailure: StorageError?
-        /// Set if a later start may open either copy. Neither may then be modified.
+        /// The error after a switch with an unknown outcome. The next start may open either copy, so neither may be
+        /// modified.
         var poison: StorageError?
-        /// False at first: a crash may have torn a batch, and only the next complete flush repairs that.
+        /// Whether the latest batch completed a flush. Initially `false` unless the backend is idle, because a crash
+        /// may have torn a batch, and only the next complete flush repairs that.
         var isBetweenFlushes: Bool
         var permittedLevel = 0
     }
@@ -32,15 +34,15 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     private let served: Mutex<Served>
     private let level: @Sendable () -> Int
     private let turns = Monitor((next: 0, current: 0))
-    /// Set while a closed copy has missed as many changes as it can remember.
+    /// Whether batches must wait, because the copy is closed and its list of missed changes is full.
     private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
     private let gains = Atomic(false)
     private var writing: Writing
 
     /// - Parameters:
-    ///   - changesType: whether another type of backend will take over. Batches then count as not atomic until it has,
-    ///     because a flush that was planned for this backend may reach the other one.
+    ///   - changesType: whether a backend of another type will take over. Until then, batches are reported as not
+    ///     atomic, because a flush that was planned for this backend may reach the new backend.
     ///   - isIdle: whether no flush is pending or will begin before the change is complete.
     ///   - level: the `ClusterLevel` whose formats the data directory permits.
     init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
@@ -103,10 +105,12 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    /// `UpgradableBackend.gainsFromMigration` as of the last `statistics`, so that heartbeats need no disk read.
+    /// The value of `UpgradableBackend.gainsFromMigration` at the last call of `statistics`. It is cached so that
+    /// heartbeats need no disk read.
     package var gainsFromMigration: Bool { gains.load(ordering: .relaxed) }
 
-    /// A failure of the copy does not fail the batch; it ends the copy.
+    /// Applies the batch to the backend and to any copy in progress. A failure in the copy aborts the copy, but does
+    /// not fail the batch.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         isPaused.wait { $0 ? nil : () }
         try inTurn { () throws(StorageError) in
@@ -116,7 +120,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
                 try permitFormats()
                 try current.apply(batch)
             } catch {
-                // Part of the batch may have been applied. If the disk is full, the node also needs the copy's space.
+                // Abort the copy, because part of the batch may have been applied. If the disk is full, the node also
+                // needs the copy's space.
                 writing.copyFailure = error
                 throw error
             }
@@ -133,7 +138,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         do throws(StorageError) {
             try (current as? any UpgradableBackend)?.permitFormats(of: level)
         } catch  where error.code == .full {
-            // The old format keeps working, and the batch may be one that frees space.
+            // Ignore the error, because the old format keeps working and this batch may free space.
         }
         writing.permittedLevel = level
     }
@@ -150,7 +155,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     // MARK: Changing
 
-    /// - Parameter stop: must end all use of the calls below before it returns.
+    /// Registers a function to call before the backend is closed or destroyed.
+    /// - Parameter stop: must end all use of the methods below before it returns.
     func onClose(_ stop: @escaping @Sendable () -> Void) { beforeClose.locked { $0 = stop } }
 
     /// Begins a copy, which must end with `switchToCopy` or `dropCopy`.
@@ -159,7 +165,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         try inTurn { (writing.copy, writing.copyFailure) = (copy, nil) }
     }
 
-    /// Closes the copy and continues with the result of `open`. Batches are still applied while it is closed.
+    /// Closes the copy and continues with the result of `open`. Batches are still applied to the backend while the copy
+    /// is closed.
     func reopenCopy(_ open: () throws(StorageError) -> any StorageBackend) throws(StorageError) {
         try withCopy { $0.detach() }.close()
         let reopened = try open()
@@ -173,7 +180,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Runs `body` while no batch is being applied.
-    /// - Throws: the error that has ended the copy, if any.
+    /// - Throws: the error that aborted the copy, if any.
     func withCopy<Value>(_ body: (LiveCopy) throws(StorageError) -> Value) throws(StorageError) -> Value {
         try inTurn { () throws(StorageError) in
             if let failure = writing.copyFailure { throw failure }
@@ -187,9 +194,10 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    /// Completes a verified copy and serves from it.
+    /// Completes a verified copy and makes it the backend in use.
     /// - Parameter commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
-    /// - Returns: the previous backend, which is no longer in use; `nil` if it is too early, as during a flush.
+    /// - Returns: the previous backend, which is no longer in use; `nil` if the switch is not possible yet, as during a
+    ///   flush.
     func switchToCopy(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {
@@ -215,7 +223,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Ends the copy without switching to it.
-    /// - Returns: its backend, if that is open, and whether it must be kept because a later start may use it.
+    /// - Returns: the copy's backend if it is open, and whether the copy must be kept because the next start may use
+    ///   it.
     func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
         defer { isPaused.update { $0 = false } }
         return try inTurn {

@@ -12,8 +12,8 @@ struct ConversionCopy {
     private let total: UInt64
     private(set) var summary = StorageConversion.Summary(records: 0, bytes: 0, wasResumed: false)
 
-    /// For each partition, the digest of the records read from the old backend while copying; `nil` for partitions
-    /// copied by an earlier call.
+    /// For each partition, the digest of the records read from the old backend while copying; `nil` for partitions that
+    /// were copied by an earlier, interrupted run.
     private var digests: [PartitionDigest?]
     /// The metadata written to the new backend, which is read back for verification.
     private var written: [StorageOperation] = []
@@ -33,8 +33,9 @@ struct ConversionCopy {
         digests = [PartitionDigest?](repeating: nil, count: partitions)
     }
 
-    /// Copies every record that has not been copied yet. Each batch ends with a progress note. After a crash the note
-    /// never claims more than was copied, because it is applied after its records if batches are not atomic.
+    /// Copies every record that has not been copied yet. Each batch ends with a progress record. After a crash, the
+    /// progress record never claims more than was copied, because it is applied in a separate, later batch if batches
+    /// are not atomic.
     mutating func records() throws(StorageError) {
         var (partition, after) = try noted()
         summary.wasResumed = partition > 0 || after != nil
@@ -78,7 +79,7 @@ struct ConversionCopy {
         written.append(last)
     }
 
-    /// A partition's metadata apart from its digest, as the operations that store it.
+    /// Returns the operations that store a partition's metadata, except for its digest.
     static func stateAndRegister(
         of partition: PartitionID, in backend: any StorageBackend
     ) throws(StorageError) -> [StorageOperation] {
@@ -87,10 +88,11 @@ struct ConversionCopy {
         return try state + BackendRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
-    /// The stored digest, or the digest of the records if the stored one is unreadable. `nil` if there is neither a
-    /// stored digest nor a record.
+    /// Returns the stored digest, or the digest of the records if the stored digest is unreadable. Returns `nil` if
+    /// there is neither a stored digest nor a record.
     ///
-    /// A digest that differs from the records is kept. It is the evidence by which the node quarantines the replica.
+    /// A digest that differs from the records is kept, because it is the evidence that makes the node quarantine the
+    /// replica.
     private mutating func digestBytes(of partition: Int, _ scope: MetadataScope) throws(StorageError) -> [UInt8]? {
         let wanted = try wantedDigest(of: partition)
         let bytes = try old.metadata(scope, StorageCheckpoint.digestName)
@@ -171,7 +173,7 @@ struct ConversionCopy {
     }
 }
 
-/// A partition's records in order of keys, in pages that fit into one batch.
+/// Iterates over a partition's records in key order, in pages that fit into one batch.
 struct RecordPages {
     private let backend: any StorageBackend
     private let limits: FlushJob.Limits
@@ -184,7 +186,8 @@ struct RecordPages {
         request = ScanRequest(partition: partition, after: after, limit: min(1_000, limits.operations), values: false)
     }
 
-    /// The next page with values, `nil` at the end. Values are read one by one, which bounds the size of a page.
+    /// Returns the next page, including values, or `nil` at the end. Values are read one by one, which bounds the size
+    /// of a page.
     mutating func next() throws(StorageError) -> [(key: Key, record: Record)]? {
         guard !isOver else { return nil }
         let page = try backend.scan(request)

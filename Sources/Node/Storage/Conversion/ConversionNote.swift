@@ -1,11 +1,13 @@
 import KVProtocols
 
-/// The source, the target and the state of a conversion. The note stays in the new directory until its data is complete
-/// and in use, so that no other conversion is resumed there.
+/// The content of the marker file `.kv/converting`: the source, the target and the state of a conversion. The file
+/// stays in the new directory until the converted data is complete and in use, so that no other conversion is resumed
+/// there.
 struct ConversionNote: Equatable {
     /// The identity of the data, which survives the conversion.
     var identity: UInt64
-    /// The journal position that the data includes. A node that has continued with the old data has a higher one.
+    /// The journal position that the data includes. If a node has since run on the old data, that data has a higher
+    /// position.
     var position: UInt64
     var sourceType: String
     var targetType: String

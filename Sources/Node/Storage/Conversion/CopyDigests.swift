@@ -2,8 +2,8 @@ import KVProtocols
 
 /// The digests of the records that were read back from a copy.
 ///
-/// A corrupt source can omit records from its scans, and the copy would then equal such a scan. Only the digests that
-/// the source stored with each flush show that records are missing.
+/// A corrupt source can omit records from its scans, and the copy would then match those incomplete scans. Only the
+/// digests that the source stored with each flush show that records are missing.
 struct CopyDigests {
     let seed: UInt64
     private var digests: [PartitionDigest]
@@ -17,7 +17,7 @@ struct CopyDigests {
         digests[Int(partition.rawValue)].update(key, from: nil, to: version, seed: seed)
     }
 
-    /// Accounts for a batch, before `copy` applies it.
+    /// Updates the digests for a batch. Must be called before `copy` applies the batch.
     /// - Parameter isCounted: whether the key has been read back. Other keys are added when they are read back.
     mutating func follow(
         _ batch: [StorageOperation], in copy: any StorageBackend, isCounted: (Key, PartitionID) -> Bool
@@ -46,12 +46,13 @@ struct CopyDigests {
         }
     }
 
-    /// Call between two flushes, when the stored digests match the records.
+    /// Checks the digests against those stored in `source`. Must be called between two flushes, when the stored digests
+    /// match the records.
     /// - Throws: `.damaged` if a partition differs.
     func require(storedIn source: any StorageBackend) throws(StorageError) {
         for (number, found) in digests.enumerated() {
             let partition = PartitionID(UInt16(number))
-            // A partition that should be empty has nothing to lose.
+            // Skip a partition that should be empty, because it has no records to lose.
             guard let bytes = try source.metadata(.partition(partition), StorageCheckpoint.digestName) else { continue }
             let stored = bytes.withUnsafeBytes { DigestCodec.decode($0) } ?? nil
             guard stored != found, stored != PartitionDigest() else { continue }

@@ -1,9 +1,9 @@
 import KVProtocols
 
 /// The two locations of a backend's files while a running node rewrites them: the data directory itself, and
-/// `.kv/staging`. The marker records which one holds the data, so replacing it is the only step that must be atomic.
-/// Any files in the other location are leftovers. A store that the backend's options name cannot be copied back, so its
-/// files stay in `.kv/staging`.
+/// `.kv/staging`. The directory's marker file records which location holds the data, so replacing the marker is the
+/// only step that must be atomic. Any files in the other location are leftovers. If the backend's options specify the
+/// store, it cannot be copied back, so the backend's files stay in `.kv/staging`.
 extension DataDirectory {
     static let stagingName = "staging"
     private static let finalName = ".kv-final"
@@ -21,12 +21,12 @@ extension DataDirectory {
     }
 
     var stagingPath: String { "\(path)/.kv/\(Self.stagingName)" }
-    /// Holds the copy for the data directory until it has all records.
+    /// The directory in which the second copy is written. The copy moves to the data directory once it has all records.
     var returningPath: String { "\(path)/.kv/returning" }
 
     /// Whether the data is in the staging directory, and has yet to be copied back.
     package var awaitsSecondCopy: Bool {
-        // If the directory cannot be listed, the attempt to copy reports that.
+        // If the directory cannot be listed, the attempt to copy reports the error.
         currentMark.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
     }
 
@@ -36,7 +36,7 @@ extension DataDirectory {
     /// The directory in which to open the backend.
     package var backendPath: String { currentMark.isStaged ? stagingPath : path }
 
-    /// `backendPath` of a data directory that is not open, and may not exist.
+    /// Returns the `backendPath` of a data directory that is not open and may not exist.
     package static func backendPath(of path: String) throws(StorageError) -> String {
         let (path, disk) = (place(of: path), SystemDisk())
         guard try occupant(of: path, disk) != nil, try marker("\(path)/.kv/\(markerName)", disk).isStaged else {
@@ -45,12 +45,12 @@ extension DataDirectory {
         return "\(path)/.kv/\(stagingName)"
     }
 
-    /// Removes the files of an interrupted or replaced copy. No backend may be open in that location.
+    /// Removes the files of an interrupted or replaced copy. No backend may be open in the copy's location.
     ///
-    /// The data directory can also contain a user's files, so a store there is deleted by its own backend, or else by
-    /// the names of its files.
+    /// The data directory can also contain a user's files, so a store there is deleted by its own backend or, if that
+    /// fails, by the names of its files.
     /// - Parameter find: describes the store in a directory; `nil` if there is none.
-    /// - Throws: `.foreign` if the store remains. The data itself is never affected.
+    /// - Throws: `.foreign` if the leftover store could not be deleted. The live data is never affected.
     package func removeLeftovers(find: (String) throws(StorageError) -> Leftover?) throws(StorageError) {
         try removeTree(returningPath)
         guard currentMark.isStaged else { return try removeTree(stagingPath) }
@@ -70,7 +70,7 @@ extension DataDirectory {
         do throws(StorageError) {
             let store: any StorageBackend = try leftover.open()
             do throws(StorageError) {
-                // Its options may name another node's store by now.
+                // Check the ownership first, because the backend's options may now refer to another node's store.
                 try StoreOwnership(of: store, partitions: 0).check(for: identity, adoptsData: true)
             } catch {
                 try store.close()
@@ -97,7 +97,8 @@ extension DataDirectory {
         return copy
     }
 
-    /// Checks that the copy in `copyPath` can be placed in the data directory alongside a user's entries.
+    /// Checks that the file names of the copy in `copyPath` do not conflict with a user's entries in the data
+    /// directory.
     /// - Parameter current: the files of the backend that is in use.
     func requireSpace(
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
@@ -106,14 +107,14 @@ extension DataDirectory {
             .requireSpace(for: files, created: disk.names(in: copyPath))
     }
 
-    /// Moves a complete and closed copy to the unused location, so that other tools never find a partial database
-    /// there.
-    /// - Returns: that location.
+    /// Moves a complete and closed copy to the unused location. Only a complete copy is moved, so that other tools
+    /// never find a partial database there.
+    /// - Returns: the path of that location.
     func moveCopyToSparePlace(_ files: BackendFiles) throws(StorageError) -> String {
         guard currentMark.isStaged else { return stagingPath }
         try requireSpace(forCopyIn: returningPath, of: files, replacing: files)
         let names = try disk.names(in: returningPath)
-        // The marker is moved first, because it identifies the other files as leftovers after a crash.
+        // The backend's marker is moved first, because it identifies the other files as leftovers after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
             for name in group { try disk.rename("\(returningPath)/\(name)", to: "\(path)/\(name)") }
             try disk.syncDirectory(path)
@@ -123,7 +124,8 @@ extension DataDirectory {
     }
 
     /// Records that the data is now in the other location, in a backend of this type. Durable on return.
-    /// - Throws: `.poisoned` if a later start may find either marker. After any other error nothing has changed.
+    /// - Throws: `.poisoned` if the next start may find either the old or the new marker. After any other error,
+    ///   nothing has changed.
     func switchPlace(toBackend type: String) throws(StorageError) {
         try replaceMark { mark in
             mark.type = type

@@ -4,10 +4,10 @@ extension StorageConversion.Place {
     /// Passes every record in a stopped node's data directory to `body`, including tombstones. The records are ordered
     /// by partition and key, in pages of up to 1,000 records or 16 MiB. Records that are only in the journal are first
     /// flushed to the backend. A transaction that the node knows to have taken effect is included completely, and any
-    /// other not at all.
-    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if it holds no such data or is partly moved
-    ///   aside, `.unsupported` for a backend that is not durable, `.damaged` if a record fails verification, the
-    ///   backend's errors as `StorageError`, and the errors of `body`.
+    /// other transaction is omitted completely.
+    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if the directory holds no such data or is
+    ///   partly moved aside, `.unsupported` for a backend that is not durable, `.damaged` if a record fails
+    ///   verification, the backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
         try drainJournal(partitions, disk)
@@ -31,9 +31,9 @@ extension StorageConversion.Place {
 private enum DirectoryRecords {
     /// The writes of chosen transactions that this member has not stored yet, in key order.
     ///
-    /// A transaction's write is sent only once the transaction is chosen. Every transaction listed before it in the
-    /// transaction record is then chosen too. All transactions up to the last one with a stored write have therefore
-    /// taken effect. A newer write from the same leader proves the same.
+    /// A transaction's write is sent only once the transaction is chosen. Every earlier transaction in the transaction
+    /// record is then chosen too. All transactions up to the last one with a stored write have therefore taken effect.
+    /// A newer write of the key from the same leader is equally good proof.
     static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
         guard let register = try BackendRegister.register(backend, partition)?.register else { return [] }
         var held: [Key: Version] = [:]

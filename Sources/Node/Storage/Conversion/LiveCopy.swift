@@ -2,12 +2,12 @@ import KVProtocols
 
 /// Copies a backend that is in use into an empty one, and verifies the result.
 ///
-/// Its steps alternate with the source's batches and never overlap them. A batch is repeated in the target for the keys
-/// that have been copied, so the target always equals the source up to the copy's position. Verification must see the
-/// data as a restarted node would, so the owner reopens the target first. That can take long, and batches continue
-/// during it.
+/// The steps of the copy alternate with the source's batches and never overlap them. Each batch is repeated in the
+/// target for the keys that have been copied, so the target always equals the source up to the copy's position.
+/// Verification must see the data as a restarted node would, so the owner reopens the target first. Reopening can take
+/// a long time, during which the source continues to apply batches.
 final class LiveCopy {
-    /// The size of one step, during which the node cannot flush.
+    /// The size limits of one step. The node cannot flush during a step.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
 
     enum Stage { case copying, copied, closed, catchingUp, verifying, verified }
@@ -21,11 +21,11 @@ final class LiveCopy {
     private var lastKey: Key?
     private var missed = MissedChanges()
     private var outdated: [(partition: PartitionID, key: Key)] = []
-    /// `nil` for a source without digests, such as the controller's.
+    /// The digests of the verified records; `nil` for a source without digests, such as the controller's.
     private var digests: CopyDigests?
-    /// Must not be used in the stage `closed`.
+    /// The backend that receives the copy. Must not be used in the stage `closed`.
     private(set) var target: any StorageBackend
-    /// Each record counts twice: when it is copied, and when it is verified.
+    /// The progress, in records. Each record counts twice: when it is copied, and when it is verified.
     private(set) var handledRecords: UInt64 = 0
 
     init(from source: any StorageBackend, to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) {
@@ -38,7 +38,8 @@ final class LiveCopy {
     /// Whether further batches must wait until the target is open again.
     var isOverwhelmed: Bool { missed.isFull }
 
-    /// Call after the source has applied `batch`. Metadata is left to `finish`.
+    /// Applies `batch` to the target. Must be called after the source has applied it. Metadata is skipped, because
+    /// `finish` copies it.
     func repeatInTarget(_ batch: [StorageOperation]) throws(StorageError) {
         guard stage != .closed else { return missed.add(batch) }
         let copied = batch.filter { operation in
@@ -79,7 +80,8 @@ final class LiveCopy {
         }
     }
 
-    /// Call in the stage `copied`. The caller closes the result, and passes its successor to `attach`.
+    /// Gives up the target so that it can be reopened. Must be called in the stage `copied`. The caller closes the
+    /// returned backend, and passes the reopened backend to `attach`.
     func detach() -> any StorageBackend {
         stage = .closed
         return target
@@ -108,8 +110,8 @@ final class LiveCopy {
 
     private typealias Page = [(key: Key, record: Record)]
 
-    /// Passes pages of the source to `handle`, which returns the number of records that it has dealt with. An empty
-    /// page ends a partition.
+    /// Passes pages of the source to `handle`, which returns the number of records that it has processed. An empty page
+    /// ends a partition.
     private func walk(_ handle: (PartitionID, Page) throws(StorageError) -> Int) throws(StorageError) {
         var (records, bytes) = (0, 0)
         while partition < partitions, records < limits.operations, bytes < limits.bytes {
@@ -129,7 +131,8 @@ final class LiveCopy {
         return try pages.next() ?? []
     }
 
-    /// The two backends may end their pages at different keys.
+    /// Compares a page of the source with the target, and returns the number of records compared. The two backends may
+    /// end their pages at different keys.
     private func verify(_ id: PartitionID, _ expected: Page) throws(StorageError) -> Int {
         let found: Page
         do throws(StorageError) {
@@ -145,9 +148,10 @@ final class LiveCopy {
         return count
     }
 
-    /// Compares a verified copy with the source's digests, and copies and verifies all metadata. Call it between two
-    /// flushes, when no value is half written.
-    /// - Parameter nodeNames: the names in the node's scope, apart from the storage's own.
+    /// Compares a verified copy with the source's digests, and copies and verifies all metadata. Must be called between
+    /// two flushes, when no value is half written.
+    /// - Parameter nodeNames: the names of the node's metadata entries, excluding the entries that the storage layer
+    ///   owns.
     /// - Returns: `false` if the verification starts over, because the first flush has changed the digests' seed.
     func finish(nodeNames: [String]) throws(StorageError) -> Bool {
         guard try StorageOpening.checkpoint(of: source)?.seed == digests?.seed else {

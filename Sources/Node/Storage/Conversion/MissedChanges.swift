@@ -8,7 +8,7 @@ struct MissedChanges {
         let key: Key
     }
 
-    /// The estimated memory at which the source's batches must wait for the copy.
+    /// The limit for the estimated memory. At the limit, the source's batches must wait for the copy.
     private static let limitBytes = 64 << 20
 
     private var wipes: Set<PartitionID> = []
@@ -28,7 +28,7 @@ struct MissedChanges {
         }
     }
 
-    /// The operations that must precede all later batches, and the keys to copy again, in descending order.
+    /// The wipes, which must be applied before any later batch, and the keys to copy again, in descending order.
     var work: (wipes: [StorageOperation], keys: [(partition: PartitionID, key: Key)]) {
         let keys = changes.map { (partition: $0.partition, key: $0.key) }
         return (

@@ -2,7 +2,7 @@ import KVProtocols
 
 /// Keeps a copy of the backend from taking the disk space that the node needs for writes.
 struct SpaceCheck {
-    /// One step of a copy creates at most this many files.
+    /// The number of inodes that must be free. One step of a copy creates at most this many files.
     private static let spareFiles: UInt64 = 6_000
     private static let sampledPartitions = 16
     private static let sampledRecords = 64
@@ -11,9 +11,11 @@ struct SpaceCheck {
     private let directory: DataDirectory
     private let reserveBytes: UInt64
 
-    /// A compaction may use the disk reserve. For a backend that neither shrinks nor reports its reusable space, that
-    /// is the only way in which deletes make the node accept writes again. The margin of `require` keeps it from
-    /// pushing other writes into the ballast or the journal's reserve.
+    /// Creates a check that protects the disk reserve, except during a compaction.
+    ///
+    /// A compaction may use the disk reserve. If a backend neither shrinks nor reports its reusable space, a compaction
+    /// is the only way for deletes to make the node accept writes again. The margin in `require` keeps the compaction
+    /// from forcing other writes to use the ballast or the journal's reserve.
     /// - Parameter reserveBytes: `limits.disk_reserve_bytes`.
     init(directory: DataDirectory, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
         let volume = try directory.disk.space(in: directory.path).total
@@ -21,8 +23,9 @@ struct SpaceCheck {
         self.reserveBytes = isCompaction ? 0 : Reserves.disk(configured: reserveBytes, volume: volume)
     }
 
-    /// The least that a copy needs: the size of the keys and values, from a sample, or of the backend's live pages if
-    /// those are smaller. An upper bound would reject a fragmented store exactly when compaction is needed most.
+    /// Estimates the minimum size of a copy: the size of the keys and values, extrapolated from a sample, or the size
+    /// of the backend's live pages if that is smaller. An upper bound would reject a fragmented store exactly when
+    /// compaction is needed most.
     static func estimate(_ backend: any StorageBackend, partitions: Int) throws(StorageError) -> UInt64 {
         let statistics = try backend.statistics()
         var (records, bytes): (UInt64, UInt64) = (0, 0)
@@ -40,7 +43,8 @@ struct SpaceCheck {
         return sampled.overflow ? live : min(live, sampled.partialValue)
     }
 
-    /// - Throws: `.full` unless `bytes` more can be written with a margin above the reserve.
+    /// Checks the free disk space.
+    /// - Throws: `.full` unless `bytes` more bytes can be written with a margin above the reserve.
     func require(_ bytes: UInt64) throws(StorageError) {
         let space = try directory.disk.space(in: directory.path)
         let needed = min(bytes, 1 << 62) + reserveBytes + min(64 << 20, space.total / 16)

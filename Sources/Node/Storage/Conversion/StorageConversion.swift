@@ -4,10 +4,10 @@ public import KVProtocols
 /// tombstones, promises, identity and the journal's position. The node that opens the new directory continues where it
 /// stopped.
 ///
-/// Blocking code for one thread. After an interruption at any moment, another call with the same source and target
-/// continues after the last durable batch. The old directory is only read until everything has been copied and
-/// compared. It is then marked as converted and can no longer be opened, because two nodes with one identity could
-/// revoke each other's promises.
+/// The conversion blocks, and must be used from one thread. After an interruption at any moment, another call with the
+/// same source and target continues after the last durable batch. Until everything has been copied and compared, the
+/// old directory is only read. It is then marked as converted and can no longer be opened, because two nodes with one
+/// identity could revoke each other's promises.
 public struct StorageConversion {
     /// A data directory, and how to open the backend in it.
     public struct Place {
@@ -34,15 +34,15 @@ public struct StorageConversion {
     }
 
     public struct Summary: Hashable, Sendable {
-        /// Tombstones included.
+        /// The number of records, including tombstones.
         public var records: UInt64
-        /// The length of all keys and values.
+        /// The total size of all keys and values.
         public var bytes: UInt64
         /// Whether an interrupted conversion was resumed.
         public var wasResumed: Bool
-        /// The number of partitions whose records did not match the old directory's digest: some were missing from its
-        /// disk, or had reappeared. The new directory keeps that digest as evidence. Only an unreadable digest is
-        /// replaced with that of the actual records.
+        /// The number of partitions whose records did not match the old directory's digest, because some records were
+        /// missing from its disk or had reappeared. The new directory keeps that digest as evidence. Only an unreadable
+        /// digest is replaced with the digest of the actual records.
         public var inconsistentPartitions = 0
     }
 
@@ -52,8 +52,8 @@ public struct StorageConversion {
     private let partitions: Int
     private let disk: any StorageDisk
     private let limits: FlushJob.Limits
-    /// Copies any other files that the node needs from the old directory. It runs before that directory is retired, and
-    /// again if the conversion is resumed.
+    /// Copies any other files that the node needs from the old directory. It runs before that directory is marked as
+    /// converted, and again if the conversion is resumed.
     package var copyOtherFiles: () throws(StorageError) -> Void = {}
 
     /// - Parameter partitions: the cluster's number of partitions, with which the data directory was created.
@@ -75,12 +75,13 @@ public struct StorageConversion {
     /// Converts the data; see `StorageConversion`. Cost: every record is read twice and written once, in batches of up
     /// to 16 MiB.
     /// - Parameters:
-    ///   - nodeNames: the names of the node's metadata, apart from the storage's own, which are known.
+    ///   - nodeNames: returns the names of the node's metadata entries. The storage layer's own entries need not be
+    ///     listed.
     ///   - report: called periodically, on this thread.
-    /// - Throws: `.inUse` while a node runs in either directory; `.foreign` if the new one holds something else, or
-    ///   either is partly moved aside; `.unsupported` if the new backend is not durable; `.damaged` if a record fails
-    ///   verification (the cluster replaces it from other replicas: start the node and wait for a scrub), or the new
-    ///   directory reads back differently; and the backends' errors.
+    /// - Throws: `.inUse` while a node runs in either directory; `.foreign` if the new directory holds something else,
+    ///   or either directory is partly moved aside; `.unsupported` if the new backend is not durable; `.damaged` if a
+    ///   record fails verification (the cluster replaces it from other replicas: start the node and wait for a scrub),
+    ///   or the data read back from the new directory differs; and the backends' errors.
     public func run(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
@@ -98,7 +99,8 @@ public struct StorageConversion {
         return summary
     }
 
-    /// Returns with the new directory's lock held, so that no other process can use it before it has its marker.
+    /// Copies and verifies the data. Returns with the new directory's lock held, so that no other process can use that
+    /// directory before its marker is written.
     private func convert(
         _ old: any StorageBackend, _ directory: DataDirectory,
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
@@ -138,8 +140,8 @@ public struct StorageConversion {
         do throws(StorageError) {
             new = try target.open(partitions)
         } catch {
-            // The directory remains usable for another backend. The error to report is the reason why this one does not
-            // open.
+            // Keep the directory usable for another backend. A failure to do so is ignored, because the error to report
+            // is why this backend did not open.
             if !isResumed { do { try DataDirectory.abandonConversion(into: target.path, disk) } catch {} }
             throw error
         }
@@ -172,8 +174,9 @@ public struct StorageConversion {
         return new
     }
 
-    /// Completes a conversion that was interrupted after the old directory was retired, when nothing is left to copy.
-    /// The note in the new directory must match the arguments of this call.
+    /// Completes a conversion that was interrupted after the old directory was marked as converted, when nothing is
+    /// left to copy. The `ConversionNote` in the new directory must match the arguments of this call.
+    /// - Returns: `false` if the old directory is not marked as converted.
     private func isHandedOver() throws(StorageError) -> Bool {
         guard let successor = try DataDirectory.successor(of: source.path, disk) else { return false }
         let converted = StorageError(
@@ -214,8 +217,8 @@ public struct StorageConversion {
 extension StorageConversion.Place {
     /// Flushes the whole journal to the backend, and stops cleanly as a node would.
     func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
-        // A directory that is partly moved aside may already lack its marker. It is rejected below, with a message that
-        // explains the remedy.
+        // A directory that is partly moved aside may already lack its marker. Such a directory passes this check, so
+        // that opening it below fails with a message that explains the remedy.
         let isHalfSetAside = try DataDirectory.isBeingSetAside(path, disk)
         let occupant = try DataDirectory.occupant(of: path, disk)
         guard isHalfSetAside || occupant == type else {
@@ -233,7 +236,7 @@ extension StorageConversion.Place {
                     path: path)
             }
             let seed = try StorageOpening.checkpoint(of: backend)?.seed ?? 0
-            // The journal gets no entries, so only space for its header is taken.
+            // No entries will be appended, so a small segment with space for the header is enough.
             storage = try NodeStorage(
                 directory: directory, backend: backend, partitions: partitions,
                 settings: NodeStorage.Settings(seed: seed, segmentBytes: 64 << 10), driver: .threads, notify: { _ in })

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Records in a data directory that its backend is unusable, because the startup checks may not find the same fault.
-/// The files are in `.kv`, and are moved aside with the data.
+/// Records in a data directory that its backend is unusable. A marker is needed because the startup checks may not
+/// detect the same fault. The marker files are in `.kv`, and are moved aside with the data.
 package struct CorruptionMarker: Sendable {
     private static let reasonName = "corrupt"
     private static let crashesName = "crashes"
@@ -22,7 +22,7 @@ package struct CorruptionMarker: Sendable {
 
     package func crashes() throws(StorageError) -> Int { try text(crashesPath)?.utf8.count ?? 0 }
 
-    /// Durable on return.
+    /// Records the reason why the backend is unusable. Durable on return.
     package func record(_ reason: String) throws(StorageError) {
         try DataDirectory.writeText(reason, hidden, Self.reasonName, disk)
     }

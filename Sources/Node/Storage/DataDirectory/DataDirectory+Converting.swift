@@ -17,13 +17,14 @@ extension DataDirectory {
             path: path)
     }
 
-    /// The directory to which the data was converted; `nil` if the data is still here, or this directory is missing.
+    /// The directory to which the data was converted; `nil` if the data has not been converted, or `path` does not
+    /// exist.
     static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
         guard try notes(in: path, disk).contains(convertedName) else { return nil }
         return try readText("\(path)/.kv/\(convertedName)", disk)
     }
 
-    /// The names in a directory's `.kv`; empty if either is missing.
+    /// The names of the files in a directory's `.kv`; empty if the directory or its `.kv` does not exist.
     private static func notes(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
         do {
             guard try disk.names(in: path).contains(".kv") else { return [] }
@@ -47,8 +48,8 @@ extension DataDirectory {
             path: path)
     }
 
-    /// Creates the target directory of a conversion, or resumes in one in which the same conversion was interrupted.
-    /// - Parameter note: identifies the data and its state. A conversion of anything else is not resumed.
+    /// Creates the target directory of a conversion, or reuses it if the same conversion was interrupted there.
+    /// - Parameter note: identifies the data and its state. An interrupted conversion of anything else is not resumed.
     /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
     static func beginConversion(
         into path: String, note: ConversionNote, _ disk: any StorageDisk
@@ -103,14 +104,14 @@ extension DataDirectory {
     }
 
     /// Abandons a conversion that has written nothing yet. If a backend has already created files in the directory,
-    /// this does nothing, and only that conversion can continue there. The caller holds the directory's lock.
+    /// this does nothing, and only the same conversion can continue there. The caller must hold the directory's lock.
     static func abandonConversion(into path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try !disk.names(in: path).contains(where: isContent) else { return }
         try disk.remove("\(path)/.kv/\(convertingName)")
         try disk.syncDirectory("\(path)/.kv")
     }
 
-    /// The complete note of a conversion into the directory; `nil` if there is none.
+    /// Reads the directory's `.kv/converting` file. Returns `nil` if the file does not exist.
     static func conversionNote(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionNote? {
         let hidden = "\(path)/.kv"
         guard try notes(in: path, disk).contains(convertingName) else { return nil }
@@ -121,7 +122,8 @@ extension DataDirectory {
         return note
     }
 
-    /// Copies the journal. After a clean stop, it holds only the position from which the next entries are numbered.
+    /// Copies the journal. After a clean stop, the journal holds only the position from which the next entries are
+    /// numbered.
     static func copyJournal(from source: String, to target: String, _ disk: any StorageDisk) throws(StorageError) {
         let (from, to) = ("\(source)/.kv/journal", "\(target)/.kv/journal")
         for name in try disk.names(in: to) { try disk.remove("\(to)/\(name)") }
@@ -146,19 +148,20 @@ extension DataDirectory {
             let count = try file.read(at: offset, into: buffer)
             guard count > 0 else { return }
             let bytes = UnsafeRawBufferPointer(rebasing: buffer[..<count])
-            // The rest of a segment is zero, as it is in a new file.
+            // Skip blocks of zeros, such as the unused rest of a segment, because a new file is already filled with
+            // zeros.
             if !bytes.allSatisfy({ $0 == 0 }) { try copy.write([bytes], at: offset) }
             offset += count
         }
     }
 
-    /// Switches from the old directory to the new one. The old one is made unopenable before the new one can be opened.
-    /// After an interruption between these steps, another call finishes the switch. The caller holds the new
-    /// directory's lock.
+    /// Switches from the old directory to the new one. The old directory is made unopenable before the new directory
+    /// can be opened. After an interruption between these steps, another call finishes the switch. The caller must hold
+    /// the new directory's lock.
     static func finishConversion(
         from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
     ) throws(StorageError) {
-        // Files written by an earlier call may not be durable yet.
+        // A marker that already exists is synced, because the call that wrote it may not have made it durable.
         if try successor(of: source, disk) == nil {
             try writeText(target, "\(source)/.kv", convertedName, disk)
         } else {

@@ -1,10 +1,10 @@
 public import KVProtocols
 
-/// The marker of a data directory, `.kv/backend`: the identity of its data, and the information that a binary needs to
-/// read it.
+/// The content of a data directory's marker file, `.kv/backend`: the identity of the data, and the information that a
+/// binary needs to read the data.
 ///
-/// Its first line names the level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the level
-/// rejects the directory. Otherwise it would mistake newer records for corrupt ones, and repair them.
+/// The first line has the cluster level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the
+/// level rejects the directory. Otherwise it would mistake records in newer formats for corrupt ones, and repair them.
 struct DirectoryMark: Hashable {
     var type: String
     var identity: UInt64
@@ -50,8 +50,9 @@ struct DirectoryMark: Hashable {
 }
 
 extension DataDirectory {
-    /// The highest level whose formats the data in `path` may have. It takes no lock, because a level only grows.
-    /// - Throws: `.io` without a marker, `.damaged` or `.foreign` when the marker can't be understood.
+    /// The highest level whose formats the data in `path` may have. This takes no lock, because the level never
+    /// decreases.
+    /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
         try marker("\(place(of: path))/.kv/\(markerName)", SystemDisk()).level
     }
@@ -61,9 +62,9 @@ extension NodeStorage {
     /// The highest level whose formats may be written to the data directory. `raise(to:)` raises it.
     public var level: Int { raisedLevel ?? directory.level }
 
-    /// Allows the formats of a higher level in the data directory, which older binaries reject from then on. Durable on
-    /// return, and blocks on the disk. Has no effect if the directory already has the level.
-    /// - Throws: `.full`, `.readOnly`, `.io`. Nothing of that level may then be stored.
+    /// Allows the formats of a higher level in the data directory. From then on, older binaries reject the directory.
+    /// Blocks until the change is durable. Has no effect if the directory already has the level.
+    /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that level's formats may be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
         try directory.ballast.relieving { () throws(StorageError) in

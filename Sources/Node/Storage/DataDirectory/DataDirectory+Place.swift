@@ -5,9 +5,9 @@ import KVProtocols
 /// another disk). Links in the directory's path, including its last component, are resolved once, here. No link inside
 /// a data directory is followed.
 extension DataDirectory {
-    /// The absolute path of a directory without symbolic links, whether or not the directory exists yet. A relative
-    /// path is relative to the working directory. Components that cannot be resolved are kept; opening the path then
-    /// reports the reason.
+    /// Returns the canonical path of a directory: absolute and without symbolic links, whether or not the directory
+    /// exists yet. A relative path is resolved against the working directory. Components that cannot be resolved are
+    /// kept, so that opening the path reports the reason.
     public static func place(of path: String) -> String {
         if let found = realPath(path) { return found }
         var above = path[...]
@@ -22,7 +22,8 @@ extension DataDirectory {
         return parent.hasSuffix("/") ? parent + name : "\(parent)/\(name)"
     }
 
-    /// Rejects a new data directory below another one, because wiping the outer one would delete it too.
+    /// Rejects a new data directory inside another data directory, because wiping the outer directory would delete
+    /// both.
     /// - Throws: `.invalid`.
     package static func requireOutsideOthers(_ path: String) throws(StorageError) {
         var inner = place(of: path)

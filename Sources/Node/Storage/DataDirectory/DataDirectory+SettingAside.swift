@@ -1,44 +1,47 @@
 public import KVProtocols
 
-/// Moves a data directory's content aside when its node starts from scratch, with another backend or as a new member.
-/// Nothing is deleted.
+/// Moves a data directory's content aside, into a subdirectory, when its node starts from scratch with another backend
+/// or as a new member. Nothing is deleted.
 extension DataDirectory {
-    /// A file in `.kv` that exists while the content is being moved aside. It holds the name of the target directory.
+    /// The name of the set-aside marker: a file in `.kv` that exists while the content is being moved aside. It
+    /// contains the name of the destination directory.
     static let asideName = "set-aside"
-    /// A file in `.kv` with the names of the `ForeignEntries` that stay in the directory, separated by slashes.
+    /// The name of a file in `.kv` that lists the `ForeignEntries` that must not be moved, separated by slashes.
     private static let keptName = "kept"
     static let oldPrefix = ".kv-old-"
     private static let maximumOldDirectories = 1_000
 
-    /// The type of the backend whose data the directory holds; `nil` for an empty or missing directory.
-    /// - Throws: `.damaged` or `.foreign` if its marker is invalid, `.io`.
+    /// Returns the type of the backend whose data the directory holds; `nil` for an empty or missing directory.
+    /// - Throws: `.damaged` or `.foreign` if the directory's marker file is invalid, `.io`.
     public static func occupant(of path: String) throws(StorageError) -> String? {
         try occupant(of: place(of: path), SystemDisk())
     }
 
     /// Moves the directory's whole content, including its journal and identity, into a subdirectory `.kv-old-TYPE`, so
-    /// that a node can start there empty. The subdirectory is a complete data directory, which a node can open with the
-    /// old backend type. Mount points and other nodes' directories are not moved.
+    /// that a node can start empty in the directory. The subdirectory is a complete data directory, which a node can
+    /// open with the old backend type. Mount points and other nodes' directories are not moved.
     ///
-    /// A crash leaves the directory unchanged or partly moved. The next `setAside` or
-    /// `DataDirectory(path:backendType:)` then moves the rest, and `isBeingSetAside` returns `true` until that is done.
-    /// Costs one rename for each top-level entry. Durable on return.
-    /// - Returns: the path to which everything was moved.
-    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if it holds no data or was converted,
-    ///   `.readOnly`, `.full`, `.io`.
+    /// A crash leaves the directory unchanged or partly moved. If it is partly moved, `isBeingSetAside` returns `true`
+    /// until the next `setAside` or `DataDirectory(path:backendType:)` has moved the rest. Costs one rename for each
+    /// top-level entry. Durable on return.
+    /// - Returns: the path of the subdirectory.
+    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if the directory holds no data or was
+    ///   converted, `.readOnly`, `.full`, `.io`.
     @discardableResult
     public static func setAside(_ path: String) throws(StorageError) -> String {
         try setAside(path, files: .unknown)
     }
 
-    /// Like `setAside(_:)`, but of the directory's other entries it moves only `files`.
+    /// Like `setAside(_:)`, but moves only the node's own files and the backend's `files`. All other entries stay in
+    /// place.
     package static func setAside(_ path: String, files: BackendFiles) throws(StorageError) -> String {
         try setAside(place(of: path), files: files, SystemDisk())
     }
 
-    /// Locks a directory with data before `setAside`, and reports early if `setAside` would reject it. Release the lock
-    /// before calling `setAside`, which checks again.
-    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if it was converted, `.readOnly`, `.io`.
+    /// Locks a data directory that is about to be moved aside, and throws early if `setAside` would reject the
+    /// directory. Release the lock before calling `setAside`, which repeats the checks.
+    /// - Throws: `.inUse` if a process has the directory open, `.foreign` if the directory was converted, `.readOnly`,
+    ///   `.io`.
     public static func claim(_ path: String) throws(StorageError) -> DirectoryClaim {
         let (path, disk) = (place(of: path), SystemDisk())
         let lock = try disk.lock("\(path)/.kv/lock")
@@ -51,12 +54,13 @@ extension DataDirectory {
         return DirectoryClaim(lock)
     }
 
-    /// Whether a `setAside` of the directory was started and interrupted. `false` for a missing directory.
+    /// Whether a `setAside` of the directory was started and interrupted. Returns `false` for a missing directory. Does
+    /// not take the directory's lock.
     ///
-    /// Part of the data may have been moved, so no node can continue with it, even with the old backend type. The next
-    /// `DataDirectory(path:backendType:)` moves the rest regardless of its type, and starts empty. A caller that may
-    /// start empty only if other nodes have the data must check this first, even if `occupant` is the configured type
-    /// or `nil`. Does not take the directory's lock.
+    /// Part of the data may already have been moved, so no node can continue with the data, even with the old backend
+    /// type. The next `DataDirectory(path:backendType:)` moves the rest, regardless of the backend type, and opens an
+    /// empty directory. If a node may start empty only when other nodes have the data, the caller must call this method
+    /// first, even if `occupant` returns the configured type or `nil`.
     /// - Throws: `.readOnly` or `.io` if the directory cannot be listed, so that the result is unknown.
     public static func isBeingSetAside(_ path: String) throws(StorageError) -> Bool {
         try isBeingSetAside(place(of: path), SystemDisk())
@@ -78,13 +82,14 @@ extension DataDirectory {
                 return nil
             }
         } catch  where error.code == .io {
-            // The directory is missing or unusable. If it cannot be created either, opening it reports the reason.
+            // The directory is missing or unusable. If it cannot be created either, the later attempt to open it
+            // reports the reason.
             return nil
         }
         return try marker("\(hidden)/\(markerName)", disk).type
     }
 
-    /// Rejects a directory whose data is partly moved aside, for callers that read it.
+    /// Throws if the directory's data is partly moved aside. For callers that need to read the data.
     static func rejectHalfSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try isBeingSetAside(path, disk) else { return }
         let old = try asidePath(path, disk)
@@ -102,8 +107,8 @@ extension DataDirectory {
         let hidden = "\(path)/.kv"
         let lock = try disk.lock("\(hidden)/lock")
         defer { lock.release() }
-        // The data of a converted directory is in use elsewhere. If it were moved aside, it could be opened again, and
-        // one member would have two different histories.
+        // The data of a converted directory is in use elsewhere. If the old copy were moved aside, it could be opened
+        // again, and one member would have two different histories.
         try rejectConverted(path, disk)
         if try !disk.names(in: hidden).contains(asideName) {
             guard let type = try occupant(of: path, disk) else {
@@ -120,14 +125,14 @@ extension DataDirectory {
         return old
     }
 
-    /// The entries that the latest `setAside` has left in the directory. `.kv` must exist.
+    /// The names of the entries that the latest `setAside` left in place. `.kv` must exist.
     static func keptEntries(in path: String, _ disk: any StorageDisk) throws(StorageError) -> Set<String> {
         guard try disk.names(in: "\(path)/.kv").contains(keptName) else { return [] }
         let text = try readText("\(path)/.kv/\(keptName)", disk, limit: 64 << 20)
         return Set(text.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) })
     }
 
-    /// The target directory that the note names.
+    /// Reads the path of the destination directory from the set-aside marker.
     private static func asidePath(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
         let note = "\(path)/.kv/\(asideName)"
         let name = try readText(note, disk)
@@ -137,17 +142,19 @@ extension DataDirectory {
         return "\(path)/\(name)"
     }
 
-    /// Moves any remaining entries. The caller holds the directory's lock.
+    /// Completes a `setAside` that has been started, by moving the remaining entries. The caller must hold the
+    /// directory's lock.
     static func finishSettingAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let hidden = "\(path)/.kv"
         guard try disk.names(in: hidden).contains(asideName) else { return }
         let old = try asidePath(path, disk)
         if try disk.names(in: hidden).contains(convertingName) {
-            // The conversion that created this data is complete, except for removing its note. If the note stayed,
-            // repeating the conversion would give the data's identity to the next node that starts here.
+            // The conversion that created this data is complete, but has not removed its `converting` file. If that
+            // file stayed, repeating the conversion would give the data's identity to the next node that starts here.
             try disk.remove("\(hidden)/\(convertingName)")
         }
-        // The note may not be durable yet if its writer was interrupted, and nothing may be moved before it is.
+        // Make the set-aside marker durable before moving anything. The process that wrote the marker may have been
+        // interrupted before syncing it.
         try disk.syncDirectory(hidden)
         try makeDurable(old, disk)
         try makeDurable("\(old)/.kv", disk)
@@ -155,7 +162,7 @@ extension DataDirectory {
         for entry in try disk.names(in: path).sorted() where isContent(entry) && !kept.contains(entry) {
             try disk.rename("\(path)/\(entry)", to: "\(old)/\(entry)")
         }
-        // The marker moves last: without it the remaining entries would have no known owner.
+        // Move the directory's marker file last. Without it, the remaining entries would have no known owner.
         let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
         for entry in entries where try disk.names(in: hidden).contains(entry) {
             for directory in [old, path] { try disk.syncDirectory(directory) }
@@ -166,8 +173,8 @@ extension DataDirectory {
         try disk.syncDirectory(hidden)
     }
 
-    /// The subdirectories with data that was moved aside, in order. If `known` is given, returns those of its
-    /// directories that still exist; otherwise the whole data directory is listed. Empty if the disk cannot be read.
+    /// Returns the sorted paths of the subdirectories that hold data that was moved aside; empty if the disk cannot be
+    /// read. If `known` is given, returns the paths in `known` that still exist, without listing the data directory.
     public func keptAside(of known: [String]? = nil) -> [String] {
         if let known { return known.filter(isThere) }
         do throws(StorageError) {
@@ -182,7 +189,7 @@ extension DataDirectory {
         do throws(StorageError) { return try disk.permissions(ofDirectory: directory) != nil } catch { return false }
     }
 
-    /// Whether an entry of a data directory belongs to its backend.
+    /// Whether an entry of a data directory may belong to the backend.
     static func isContent(_ name: String) -> Bool {
         name != ".kv" && name != "lost+found" && !name.hasPrefix(oldPrefix)
     }
@@ -191,7 +198,7 @@ extension DataDirectory {
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
         let names = try disk.names(in: path)
-        // A type consists of `a-z0-9_`. Every plugin has the type `plugin`.
+        // A backend type consists of `a-z0-9_`, so it is safe in a file name. Every plugin has the type `plugin`.
         let first = oldPrefix + type
         for number in 1...maximumOldDirectories {
             let name = number == 1 ? first : "\(first)-\(number)"
@@ -204,8 +211,8 @@ extension DataDirectory {
     }
 }
 
-/// The lock on a data directory that has not been opened. It is held until it is released, or its last reference is
-/// gone.
+/// The lock on a data directory that has not been opened. The lock is held until `release` is called, or this object is
+/// deinitialized.
 public final class DirectoryClaim: Sendable {
     private let lock: any StorageLock
 
@@ -213,6 +220,7 @@ public final class DirectoryClaim: Sendable {
 
     deinit { release() }
 
-    /// Lets other processes, and this one, open the directory. Repeating the call is harmless.
+    /// Releases the lock, so that any process, including this one, can open the directory. Repeating the call is
+    /// harmless.
     public func release() { lock.release() }
 }

@@ -16,11 +16,11 @@ public final class DataDirectory: Sendable {
     public let backendType: String
     /// A random number chosen when the directory was created.
     public let identity: UInt64
-    /// The level that a binary needed to read the content when the directory was opened.
+    /// The cluster level that a binary needed to read the data when the directory was opened.
     public let level: Int
     /// Whether the directory had no data and was initialized when it was opened.
     public let isNew: Bool
-    /// Space reserved for a full disk.
+    /// The disk space that is reserved for use when the disk is full.
     public let ballast: Ballast
     let disk: any StorageDisk
     private let lock: any StorageLock
@@ -28,22 +28,23 @@ public final class DataDirectory: Sendable {
     /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
     private let markWriting = Mutex(())
 
-    /// Opens the directory, or creates it (mode 0700, with missing parents). Its path may be or contain a symbolic
+    /// Opens the directory, or creates it (mode 0700, with missing parents). The path may be or contain a symbolic
     /// link.
     ///
     /// Completes an interrupted `setAside`, regardless of the data's backend type. The directory is then empty; see
     /// `isBeingSetAside`.
     /// - Throws: `.invalid` if other users can access the directory; `.inUse` if a process has it open; `.foreign` if
-    ///   it holds another backend's or unknown files, was converted, or is the target of a conversion; `.damaged` if
-    ///   its marker is missing or unreadable; `.full`, `.readOnly`, `.io`.
+    ///   it holds another backend's files or unknown files, was converted, or is the target of a conversion; `.damaged`
+    ///   if its marker is missing or unreadable; `.full`, `.readOnly`, `.io`.
     public convenience init(path: String, backendType: String) throws(StorageError) {
         try self.init(
             path: DataDirectory.place(of: path), backendType: backendType, disk: SystemDisk(),
             newIdentity: UInt64.random(in: 1...UInt64.max))
     }
 
-    /// - Parameter newIdentity: the identity for a directory without data. `nil` opens only a directory that a node has
-    ///   used, and neither starts nor completes anything in it.
+    /// - Parameter newIdentity: the identity for a directory without data. With `nil`, only a directory that a node has
+    ///   already used can be opened: an empty directory is not initialized, and an interrupted `setAside` is not
+    ///   completed.
     init(
         path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
         reserveUnit: Int = Reserves.standardUnit
@@ -65,9 +66,11 @@ public final class DataDirectory: Sendable {
             try DataDirectory.rejectConverting(path, disk)
             if newIdentity == nil { try DataDirectory.rejectHalfSetAside(path, disk) }
             try DataDirectory.finishSettingAside(path, disk)
-            // This always syncs `hidden`, and with it the name of a marker whose process crashed before syncing it.
+            // This always syncs `hidden`, which also makes the marker's directory entry durable if its writer crashed
+            // before syncing.
             try DataDirectory.makeDurable("\(hidden)/journal", disk)
-            // The marker is read only now, because another process may have written it before it released the lock.
+            // The marker is read only after taking the lock, because the previous holder of the lock may have written
+            // it.
             if try disk.names(in: hidden).contains(DataDirectory.markerName) {
                 found = try DataDirectory.readMarker("\(hidden)/\(DataDirectory.markerName)", type: backendType, disk)
                 isNew = false
@@ -101,10 +104,10 @@ public final class DataDirectory: Sendable {
 
     var currentMark: DirectoryMark { mark.locked { $0 } }
 
-    /// `level`, including any raises since the directory was opened.
+    /// The current level, including any raises since the directory was opened.
     package var currentLevel: Int { currentMark.level }
 
-    /// Changes the marker, from any thread. `write` must durably replace the file at the path.
+    /// Changes the marker. May be called from any thread. `write` must durably replace the file at the given path.
     func replaceMark(
         _ change: (inout DirectoryMark) -> Void, write: ([UInt8], _ path: String) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -116,11 +119,11 @@ public final class DataDirectory: Sendable {
         }
     }
 
-    /// Lets other processes open the directory. Repeating the call is harmless.
+    /// Releases the lock, so that other processes can open the directory. Repeating the call is harmless.
     public func release() { lock.release() }
 
-    /// Creates the directory if it is missing. Makes its name durable in either case, because an earlier creator may
-    /// not have done so.
+    /// Creates the directory if it is missing. Syncs its parent in either case, because an earlier creator may not have
+    /// made the directory entry durable.
     static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let above = parentDirectory(of: path)
         switch try disk.makeDirectory(path) {
@@ -130,8 +133,8 @@ public final class DataDirectory: Sendable {
             do {
                 try disk.syncDirectory(above)
             } catch  where error.code == .readOnly {
-                // A parent directory without read permission belongs to another user, who is responsible for the
-                // durability of the name.
+                // A parent directory without read permission belongs to another user, who is responsible for making the
+                // directory entry durable.
             }
         case .parentMissing:
             guard above != path else { throw StorageError(.io, "cannot create the directory", path: path) }
@@ -152,7 +155,8 @@ public final class DataDirectory: Sendable {
         }
     }
 
-    /// A directory without a marker must be empty, because the file backend would mistake any file in it for a key.
+    /// Rejects a directory that has no marker and is not empty, because the file backend would mistake any file in it
+    /// for a key.
     private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         var names = try disk.names(in: path)
         var cure = "choose an empty directory"
@@ -172,8 +176,8 @@ public final class DataDirectory: Sendable {
             path: path)
     }
 
-    /// Rejects a journal without a marker. The marker is durable before the journal is created, so such segments are
-    /// the remains of a corrupt data directory.
+    /// Rejects a journal without a marker. The marker is durable before the journal is created, so segments without a
+    /// marker are the remains of a corrupt data directory.
     private static func requireNoJournal(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try disk.names(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
         throw StorageError(

@@ -24,9 +24,9 @@ package struct ForeignEntries {
         }
     }
 
-    /// Checks that a backend's files can be placed alongside these entries.
+    /// Checks that the names of a backend's files do not conflict with these entries.
     /// - Parameter created: the entries that the backend has created in another directory.
-    /// - Throws: `.foreign`, naming the conflicting entries.
+    /// - Throws: `.foreign`, with the names of the conflicting entries.
     package func requireSpace(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
         if case .named(let own) = files { needed.formUnion(own) }
@@ -46,7 +46,7 @@ package struct ForeignEntries {
         return lstat("\(path)/\(name)", &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
-    /// A mount point, a data directory, or a directory that this user cannot write.
+    /// Whether the entry is a mount point, a data directory, or a directory that this user cannot write.
     private static func isForeignEntry(_ name: String, in path: String) -> Bool {
         var (parent, status) = (stat(), stat())
         let entry = "\(path)/\(name)"

@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// Stores transaction records in the backend's metadata. A metadata value has at most 1 MiB, so a transaction record is
-/// split into parts, and the first part begins with the total length (u32).
+/// Stores transaction records in the backend's metadata. A metadata value is limited to 1 MiB, so a transaction record
+/// is split into parts. The first part begins with the total length (u32).
 ///
-/// A crash may leave parts of two transaction records. That is harmless, because the journal has the newer one until
-/// the flush is complete.
+/// A crash may leave a mix of parts from two transaction records. That is harmless, because the journal keeps the newer
+/// record until the flush is complete.
 enum BackendRegister {
     private static let partBytes = 512 << 10
-    /// An upper bound that is never exceeded: a transaction record holds at most `transactionBytes`, one more
-    /// transaction, and their keys.
+    /// An upper bound for the number of parts. It is never exceeded, because a transaction record holds at most
+    /// `transactionBytes`, one more transaction, and their keys.
     private static let maximumParts = 256
 
     static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
@@ -16,7 +16,7 @@ enum BackendRegister {
     /// The number of parts of a transaction record with this encoded length.
     static func parts(of length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
 
-    /// The operations that store a transaction record in place of one with `former` parts.
+    /// The operations that store a transaction record, replacing a record that has `former` parts.
     static func operations(_ partition: PartitionID, _ register: Register, former: Int) -> [StorageOperation] {
         let bytes = RegisterCodec.encode(register)
         let count = parts(of: bytes.count)
@@ -51,6 +51,7 @@ enum BackendRegister {
         return parts
     }
 
+    /// Reads and decodes the transaction record. Returns `nil` if there is none.
     /// - Throws: the same errors as `read`.
     static func register(
         _ backend: any StorageBackend, _ partition: PartitionID

@@ -1,7 +1,7 @@
 import KVProtocols
 import Synchronization
 
-/// Measures a backend's successful batches and forwards everything else.
+/// Wraps a backend and measures the duration of its successful batches. All other calls are only forwarded.
 final class CommitTimer: StorageBackend {
     typealias Totals = (times: DurationHistogram, operations: UInt64)
 

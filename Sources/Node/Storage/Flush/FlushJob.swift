@@ -12,17 +12,18 @@ struct FlushJob: Sendable {
     let digests: [Int: PartitionDigest]
     /// The highest versions ever put into the touched partitions.
     var newest: [Int: Version] = [:]
-    /// How many parts the backend may have of each transaction record that this generation replaces.
+    /// For each transaction record that this generation replaces, the maximum number of parts that it has in the
+    /// backend.
     var registerParts: [Int: Int] = [:]
     let checkpoint: StorageCheckpoint
-    /// Stored before anything else.
+    /// The manifest, which is stored before anything else.
     var manifest: StorageManifest?
     let limits: Limits
     /// Whether the disk was full. Deletes are then applied first, because they free space that other operations need.
     var deletesFirst = false
-    /// Metadata of this size is a part of a large transaction record.
+    /// The size from which a metadata value is assumed to be a part of a large transaction record.
     var largeMetadataBytes = Reserves.standardUnit
-    /// Whether `applyDeletes` is done.
+    /// Whether `applyDeletes` has completed.
     private var hasDeleted = false
 
     init(
@@ -44,11 +45,11 @@ struct FlushJob: Sendable {
         func times(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
     }
 
-    /// Applies the whole job. It may be repeated after any error, because every operation specifies an end result.
+    /// Applies the whole job. The call may be repeated after any error, because every operation is idempotent.
     ///
-    /// `pause` is called between batches with the number of operations in the last one, and returns the limits of the
-    /// next. `relieve` is called when the disk is full, with whether the batch holds values. If it has freed space, the
-    /// batch is applied again.
+    /// `pause` is called between batches with the number of operations in the previous batch, and returns the limits of
+    /// the next batch. `relieve` is called when the disk is full, with the error and whether the batch contains values.
+    /// If `relieve` frees space, the batch is applied again.
     /// - Throws: the errors of `apply`.
     func run(
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil, pause: ((Int) -> Limits)? = nil
@@ -74,8 +75,9 @@ struct FlushJob: Sendable {
         try batch.apply()
     }
 
-    /// Applies wipes, tombstones and purges once, in batches as small as the disk allows; `run` does the rest. Until
-    /// then the digests of their partitions don't match.
+    /// Applies the wipes, tombstones and purges, in batches that are split until they fit on the disk. Does nothing
+    /// once it has succeeded. The digests of the affected partitions don't match their records until `run` has applied
+    /// the rest.
     mutating func applyDeletes(
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil
     ) throws(StorageError) {
@@ -117,7 +119,7 @@ struct FlushJob: Sendable {
         let id = PartitionID(UInt16(partition))
         let changes = generation.partitions[partition]
         if let register = generation.registers[partition] {
-            // The parts come first, so that a batch boundary among them does not separate the records from their
+            // The parts come first, so that a batch boundary between two parts does not separate the records from their
             // digest.
             for part in BackendRegister.operations(id, register, former: registerParts[partition] ?? 1) {
                 try batch.add(part, bytes: part.metadataBytes)
@@ -127,7 +129,8 @@ struct FlushJob: Sendable {
         for item in changes.sorted() where !hasDeleted || !item.value.isDelete {
             let length = item.key.key.bytes.count + item.value.bytes
             if !exchange(&isFirst, with: false), batch.isFull(with: length) {
-                // The batch ends within the partition: until the flush is complete its digest doesn't match.
+                // The batch ends within the partition, so its digest is marked as not matching until the flush is
+                // complete.
                 batch.append(
                     .metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)
             }
@@ -150,14 +153,14 @@ extension StorageOperation {
     var metadataBytes: Int { if case .metadata(_, _, let bytes) = self { bytes?.count ?? 0 } else { 0 } }
 }
 
-/// Gathers operations until there are enough for one `apply`.
+/// Collects operations until there are enough for one `apply`.
 private struct Batch {
     private let backend: any StorageBackend
     private var limits: FlushJob.Limits
     private let largeMetadataBytes: Int
     private let relieve: ((StorageError, Bool) -> Bool)?
     private let pause: ((Int) -> FlushJob.Limits)?
-    /// Whether a crash may separate any two operations.
+    /// Whether the batch may be split anywhere, because it is safe for a crash to separate any two of its operations.
     var isDivisible = false
     private var operations: [StorageOperation] = []
     private var bytes = 0
@@ -178,7 +181,7 @@ private struct Batch {
         operations.count >= limits.operations || (bytes > 0 && bytes + length > limits.bytes)
     }
 
-    /// Applies the gathered operations first when they are enough.
+    /// Adds an operation. If the batch is full, applies the collected operations first.
     mutating func add(_ operation: StorageOperation, bytes length: Int) throws(StorageError) {
         if isFull(with: length) {
             let count = operations.count
@@ -188,7 +191,7 @@ private struct Batch {
         append(operation, bytes: length)
     }
 
-    /// Adds an operation even if the batch is full, because related operations stay together.
+    /// Adds an operation even if the batch is full, so that related operations stay together.
     mutating func append(_ operation: StorageOperation, bytes length: Int) {
         operations.append(operation)
         bytes += length
@@ -201,7 +204,8 @@ private struct Batch {
         bytes = 0
     }
 
-    /// Splits a divisible batch if the disk is full, because one delete may free the space that the next one needs.
+    /// Applies the operations. If the disk is full, a divisible batch is split, because one delete may free the space
+    /// that the next delete needs.
     private func apply(_ operations: [StorageOperation]) throws(StorageError) {
         do throws(StorageError) {
             return try backend.apply(operations)

@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// How long the flusher pauses between the batches that it passes to the backend.
+/// Calculates how long the flusher pauses between the batches that it passes to the backend.
 ///
 /// A backend syncs a batch as a whole, and the disk writes pages in order of arrival. A journal sync that is queued
-/// behind ten thousand pages waits for tens of milliseconds, and so does every client with a write in it. Batches are
-/// therefore small, and the disk is free for the journal between them.
+/// behind ten thousand pages waits for tens of milliseconds, and so does every client whose write depends on that sync.
+/// Batches are therefore small, and the disk is free for the journal between them.
 ///
 /// In total, a flush pauses for a multiple of its working time, up to a limit that bounds how long a value takes to
-/// reach the backend. A single large batch followed by one pause would take as long.
+/// reach the backend. A single large batch followed by one pause would take just as long.
 enum FlushPacing {
     /// The size of the backlog of changes that wait for the current flush to end.
     enum Urgency: Comparable {
@@ -27,13 +27,15 @@ enum FlushPacing {
     /// The longest total pause of one flush, including the pause after it, in milliseconds.
     static let longestMilliseconds: UInt64 = 4_000
 
-    /// The pause in milliseconds after a batch that took `took` and had `part` of the `whole` operations of its flush.
+    /// The pause, in milliseconds, after a batch that ran for `took` milliseconds and contained `part` of the flush's
+    /// `whole` operations.
     static func rest(afterMilliseconds took: UInt64, part: Int, of whole: Int) -> UInt64 {
         let share = longestMilliseconds * UInt64(max(0, part)) / UInt64(max(1, part, whole))
         return min(factor * min(took, longestMilliseconds), share)
     }
 
-    /// The remaining pause, in milliseconds, after a flush that took `took` in total, including pauses of `rested`.
+    /// The remaining pause, in milliseconds, after a flush that ran for `took` milliseconds in total, of which it
+    /// paused for `rested`.
     static func rest(afterFlushOf took: UInt64, rested: UInt64) -> UInt64 {
         let work = min(took - min(rested, took), longestMilliseconds)
         let all = min(factor * work, longestMilliseconds)

@@ -2,23 +2,25 @@
 struct FlushSchedule {
     /// The time since the last change after which the storage counts as idle.
     private static let quietMilliseconds: UInt64 = 100
-    /// How long changes accumulate under load. With the overlay's limit, it bounds the replay after a crash.
+    /// How long changes accumulate under load. Together with the overlay's limit, this bounds the journal replay after
+    /// a crash.
     private static let gatheringMilliseconds: UInt64 = 5_000
     /// The changes per second at or above which the storage is under load.
     private static let loadedRate: UInt64 = 1_000
-    /// How long a flush may lack disk space before later changes are merged into it.
+    /// How long a flush may be blocked by a full disk before later changes are merged into it.
     private static let stuckMilliseconds: UInt64 = 1000
 
     private let flushDelayMilliseconds: UInt64
-    /// The core's clock at its last tick, and the time of the active generation's first change.
+    /// The time of the last tick.
     private(set) var nowMilliseconds: UInt64 = 0
     private var dirtySinceMilliseconds: UInt64 = 0
-    /// `appended` before that change.
+    /// The value of `appended` before the active generation's first change, which was made at `dirtySinceMilliseconds`.
     private var dirtySincePosition: UInt64 = 0
-    /// `appended` at the last tick, and the time of the last tick at which it had changed.
+    /// The value of `appended` at the last tick. `stagedMilliseconds` is the time of the last tick at which it had
+    /// changed.
     private var appendedAtTick: UInt64 = 0
     private var stagedMilliseconds: UInt64 = 0
-    /// When the current flush began, and until when the flusher pauses after the last one.
+    /// The start time of the current flush. `restUntilMilliseconds` is the end of the pause after the last flush.
     private var flushSinceMilliseconds: UInt64 = 0
     private var restUntilMilliseconds: UInt64 = 0
     /// When the backend's statistics were last requested.
@@ -32,7 +34,8 @@ struct FlushSchedule {
         return waited >= flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
     }
 
-    /// Whether changes arrive so fast that a later flush is much cheaper: its changes share more pages.
+    /// Whether to keep accumulating changes. Under load, a later flush is much cheaper, because its changes share more
+    /// pages.
     var isGathering: Bool {
         let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)
@@ -59,13 +62,14 @@ struct FlushSchedule {
 
     mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
 
+    /// Records the end of a flush, and schedules the pause after it.
     /// - Parameter rested: how long the flush paused between its batches, in milliseconds.
     mutating func finishFlush(rested: UInt64) {
         let took = nowMilliseconds - flushSinceMilliseconds
         restUntilMilliseconds = nowMilliseconds + FlushPacing.rest(afterFlushOf: took, rested: rested)
     }
 
-    /// Whether the backend should be measured now; `true` at most once a second.
+    /// Whether the backend's statistics should be refreshed now. Returns `true` at most once a second.
     mutating func measureIfDue() -> Bool {
         let isDue = nowMilliseconds - min(measuredMilliseconds, nowMilliseconds) >= 1000
         if isDue { measuredMilliseconds = nowMilliseconds }

@@ -6,9 +6,9 @@ import KVProtocols
 /// returns; all other mutable state is behind the monitor.
 final class FlusherThread: StorageWorker, @unchecked Sendable {
     private struct State {
-        /// The job to begin or to retry; it is retried until it succeeds.
+        /// The job to begin or to retry. A job is retried until it succeeds.
         var job: FlushJob?
-        /// Generations to be freed on this thread, because freeing a hundred thousand records would hold up the node's
+        /// Generations to be freed on this thread, because freeing a hundred thousand records would block the node's
         /// core.
         var discarded: [OverlayGeneration] = []
         var isStopping = false
@@ -41,7 +41,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         case stop
     }
 
-    /// The number of failed attempts that are not reported, because other programs may briefly read a backend's files.
+    /// The number of attempts that may fail with `.inUse` without being reported, because other programs may briefly
+    /// read a backend's files.
     private static let quietAttempts = 4
 
     private let backend: CommitTimer
@@ -51,7 +52,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private let clock: NodeClock
     private let notify: @Sendable (StorageEvent) -> Void
     private var hasEnded = false
-    /// `nil` if the caller runs the steps.
+    /// The flusher's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -71,9 +72,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     var commits: CommitTimer.Totals { backend.totals }
 
-    /// The backend's most recently measured statistics. Some backends count every key, and the node's core cannot wait
-    /// for that. Only the first call measures. With `refreshing`, later calls request new statistics from the flusher's
-    /// thread.
+    /// Returns the backend's cached statistics. They are cached because some backends count every key, and the node's
+    /// core cannot wait for that. Only the first call queries the backend itself. With `refreshing`, later calls
+    /// request new statistics from the flusher's thread.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let known = monitor.update { state in
             // The first request also creates the ballast.
@@ -94,8 +95,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Takes back a job that failed and waits for disk space.
-    /// - Returns: `false` when there is none, or it is being retried.
+    /// Withdraws a job that has failed and is waiting for disk space.
+    /// - Returns: `false` if there is no such job, or it is being retried right now.
     func takeBack() -> Bool {
         monitor.update { state in
             guard state.error != nil, state.job != nil else { return false }
@@ -109,7 +110,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     private func elapsed(since start: UInt64) -> Duration { .nanoseconds(clock.monotonicNanoseconds() - start) }
 
-    /// Sets the urgency of the current flush, which never decreases.
+    /// Raises the urgency of the current flush. The urgency never decreases.
     func hurry(_ urgency: FlushPacing.Urgency) {
         guard monitor.look({ $0.urgency < urgency }) else { return }
         monitor.update { $0.urgency = urgency }
@@ -180,8 +181,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         if case .success(let metrics) = measure() { ballast?.fill(reusable: metrics.bytesReusable) }
     }
 
-    /// A backend's statistics may be estimates, but they decide whether writes are admitted. The node therefore uses
-    /// its own measurement of the free space, and bounds the other values so that no sum overflows.
+    /// Sanitizes a backend's statistics, which may be estimates but decide whether writes are admitted. The node uses
+    /// its own measurement of the free space, and clamps the other values so that no sum overflows.
     private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
         var metrics = reported
         if backend.capabilities.durable, let space = ballast?.space { metrics.bytesFree = UInt64(space.freeBytes) }
@@ -243,9 +244,10 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Whether to retry the flush. The journal has everything that the backend lacks, and a backend keeps working after
-    /// any of these errors. After a failed commit or sync it reports `.poisoned` instead, which is permanent.
-    /// Corruption is permanent too, but intact records stay readable; see `NodeStorage.isCorrupt`.
+    /// Whether to retry the flush after this error. The journal has everything that the backend lacks, and a backend
+    /// keeps working after any transient error. After a failed commit or sync, it reports `.poisoned` instead, which is
+    /// permanent. Corruption is permanent too, but is treated as transient because intact records stay readable; see
+    /// `NodeStorage.isCorrupt`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
         case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true
@@ -253,16 +255,16 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Frees reserved space for a batch that found the disk full. A batch with values may use it because its last
-    /// values were accepted before the shortage was known, but gets only half of the reserve.
+    /// Frees ballast for a batch that failed because the disk is full. A batch with values may use the ballast too,
+    /// because its last values were accepted before the shortage was known, but it gets only half of the ballast.
     private func relieve(_ error: StorageError, _ holdsValues: Bool) -> Bool {
         guard ballast?.give(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))
         return true
     }
 
-    /// Leaves the disk to the journal between two batches. Pauses only if a dedicated thread runs the steps, because
-    /// other callers cannot wait.
+    /// Sleeps between two batches, so that the disk is free for the journal. Does so only if a dedicated thread runs
+    /// the steps, because other callers cannot wait.
     private func rest(after work: Duration, part: Int, of whole: Int) {
         guard thread != nil, monitor.look({ $0.urgency == .none && !$0.isStopping }) else { return }
         let took = UInt64(max(0, work / .milliseconds(1)))

@@ -6,10 +6,10 @@ import KVProtocols
 /// 33 bytes, little-endian: u8 format (1), u64 position up to which the backend has every entry of the journal, u64
 /// directory id, u64 digest seed, u32 partitions, u32 reserved. `StoreOwnership` reads the directory id too.
 struct StorageCheckpoint: Hashable, Sendable {
-    /// The name in the node's metadata. Names with the storage's prefix are reserved.
+    /// The checkpoint's name in the node's metadata. Names that start with `reservedPrefix` are reserved.
     static let name = StoreOwnership.checkpointName
     static let reservedPrefix = "storage_"
-    /// The name in a partition's metadata.
+    /// The names of the state and the digest in a partition's metadata.
     static let stateName = "state"
     static let digestName = "digest"
     private static let format: UInt8 = 1
@@ -45,11 +45,12 @@ struct StorageCheckpoint: Hashable, Sendable {
     }
 }
 
-/// A partition's digest as the backend's metadata keeps it: u8 format (1), u8 whether it matches the content, the sums;
-/// then the highest version ever put: u64 ballot counter, u32 ballot node, u64 sequence. Older builds omit the version.
+/// The encoding of a partition's digest in the backend's metadata: u8 format (1), u8 whether the digest matches the
+/// records, and the sums. The highest version ever put follows: u64 ballot counter, u32 ballot node, u64 sequence.
+/// Older builds omit the version.
 ///
-/// The digest doesn't match while a partition's records are spread over several batches of one flush. If opening finds
-/// it like that, it is recomputed.
+/// The digest is marked as not matching while a flush writes the partition's records in several batches. A digest that
+/// has this mark at startup is recomputed.
 enum DigestCodec {
     private static let format: UInt8 = 1
 
@@ -67,12 +68,12 @@ enum DigestCodec {
         }
     }
 
-    /// `nil`: invalid bytes. `.some(nil)`: a digest marked as not matching.
+    /// Decodes a digest. Returns `nil` for invalid bytes, and `.some(nil)` for a digest that is marked as not matching.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> PartitionDigest?? {
         decodeAll(bytes)?.digest
     }
 
-    /// `nil` when it is not recorded.
+    /// Decodes the highest version ever put. Returns `nil` if it is not recorded.
     static func newest(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.newest }
 
     private static func decodeAll(_ bytes: UnsafeRawBufferPointer) -> (digest: PartitionDigest?, newest: Version?)? {

@@ -2,12 +2,13 @@ import KVProtocols
 
 /// Checksums of every partition as of one journal position, stored in the backend before each flush changes anything.
 ///
-/// A crash during a flush leaves digests that don't match their records. Recomputing them would erase the evidence of
-/// any record that the backend lost earlier, so the result has to match the manifest. The manifest also reveals
-/// partition metadata that is missing or was reverted. It is written from cluster level 8 on.
+/// A crash during a flush leaves digests that don't match their records. Recomputing those digests would erase the
+/// evidence of any record that the backend lost earlier, so a recomputed digest has to match the manifest. The manifest
+/// also reveals partition metadata that is missing or was reverted. It is written from cluster level 8 on.
 ///
-/// Little-endian: u8 format (1), u64 position, u64 digest seed; then for each partition that is not empty: u16
-/// partition, u64 sum of the digest, u32 checksum of the state, u32 checksum of the transaction record's version.
+/// The encoding is little-endian: u8 format (1), u64 position, u64 digest seed; then for each partition that is not
+/// empty: u16 partition, u64 sum of the digest, u32 checksum of the state, u32 checksum of the transaction record's
+/// version.
 struct StorageManifest: Sendable {
     static let name = "storage_manifest"
     private static let format: UInt8 = 1
@@ -17,7 +18,8 @@ struct StorageManifest: Sendable {
         var state: UInt32 = 0
         var register: UInt32 = 0
 
-        /// Represents a transaction record that could not be read. Checksums of versions are always odd.
+        /// The value of `register` for a transaction record that could not be read. It cannot be mistaken for the
+        /// checksum of a version, which is always odd.
         static let corruptRegister: UInt32 = 2
     }
 
@@ -64,7 +66,7 @@ struct StorageManifest: Sendable {
         return writer.bytes
     }
 
-    /// `nil` when the bytes are not a manifest of this many partitions.
+    /// Decodes a manifest. Returns `nil` if the bytes are not a manifest for this many partitions.
     init?(_ bytes: UnsafeRawBufferPointer, partitions: Int) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt8.self) == Self.format, let position = reader.integer(UInt64.self),
@@ -86,7 +88,8 @@ struct StorageManifest: Sendable {
 extension PartitionDigest {
     var total: UInt64 { buckets.reduce(0, &+) }
 
-    /// A digest with the given total that differs from this one in every bucket, for a loss whose bucket is unknown.
+    /// Returns a digest that has the given total and differs from this digest in every bucket. It represents a loss
+    /// whose bucket is unknown.
     func disagreeing(total wanted: UInt64) -> PartitionDigest {
         var sums = buckets.map { $0 &+ 1 }
         sums[0] &+= wanted &- sums.reduce(0, &+)

@@ -2,10 +2,11 @@ import KVProtocols
 
 /// The values that large transaction records list and that the journal has yet to store as records.
 ///
-/// A full disk keeps space for them, so that it finishes the transactions that it has begun before it begins others.
-/// Not persistent: a restarted node counts only the transaction records that it saves afterwards.
+/// A node with a full disk reserves space for these values, so that it finishes the transactions that it has begun
+/// before it begins others. The list is not persistent: a restarted node counts only the transaction records that it
+/// saves after the restart.
 package struct UnappliedWrites {
-    /// Smaller transaction records are not tracked, which keeps the common path free of this work.
+    /// The minimum size of a tracked transaction record. Ignoring smaller records keeps this work off the common path.
     private let minimumBytes: Int
 
     private struct Listed {
@@ -22,11 +23,13 @@ package struct UnappliedWrites {
         partitions[partition]?.lengths[version] != nil
     }
 
-    /// The sum over the selected partitions, each given with the leader that wrote its transaction record.
+    /// The total size of the values in the partitions that `isIncluded` selects. The closure receives each partition
+    /// and the leader that wrote its transaction record.
     package func bytes(where isIncluded: (PartitionID, NodeID) -> Bool) -> Int {
         partitions.reduce(0) { $0 + (isIncluded($1.key, $1.value.leader) ? $1.value.bytes : 0) }
     }
 
+    /// Tracks the values of a transaction record that has just been saved.
     /// - Parameters:
     ///   - length: the size of the transaction record in the journal.
     ///   - newest: the highest version that the partition has stored.

@@ -1,54 +1,56 @@
 import KVProtocols
 
-/// The write-ahead log in front of the backend: segment files of frames, preallocated and recycled.
+/// The write-ahead log in front of the backend. It consists of segment files that contain frames, and that are
+/// preallocated and recycled.
 ///
-/// Plain blocking code for one thread at a time.
+/// All methods block, and must be called by one thread at a time.
 ///
-/// **Order of durability:** a segment is named `segment-...` only after its header is durable. Frames are written to it
-/// only after its name is durable. A later segment gets frames only after every frame of the earlier one has been
-/// synced. A segment without a valid header, or a gap between two segments, is therefore corruption, and never the
-/// result of a crash.
+/// **Order of durability:** a segment is named `segment-...` only after its header is durable. Frames are written to a
+/// segment only after its name is durable. A later segment gets frames only after every frame of the earlier segment
+/// has been synced. A segment without a valid header, or a gap between two segments, is therefore corruption, and never
+/// the result of a crash.
 final class Journal {
     /// The maximum number of buffers in one write; Linux accepts 1,024.
     private static let framesPerWrite = 512
-    /// The number of files kept for reuse.
+    /// The maximum number of files kept for reuse.
     private static let spareLimit = 2
-    /// When a short write reaches a part of the segment that was never written, this many bytes after it are filled
-    /// with zeros.
+    /// The number of bytes that are filled with zeros after a short write that reaches a part of the segment that was
+    /// never written.
     private static let bytesAhead = 1 << 20
-    /// The length above which no zeros follow a write, because the sync then costs little compared with the bytes.
+    /// The maximum length of a short write. No zeros follow a longer write, because its sync costs little compared with
+    /// writing its bytes.
     private static let shortWrite = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: bytesAhead / 4)
 
     private let files: JournalDirectory
     private let directory: UInt64
     private let segmentBytes: Int
-    /// The size of a segment if the disk has no space for a whole one, unless a frame needs more.
+    /// The size of a segment if the disk has no space for a full-size segment, unless a frame needs more.
     private let shortSegment: Int
-    /// In ascending order. New frames are appended to the last one.
+    /// The segments, in ascending order. New frames are appended to the last segment.
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
     private var reserve: JournalReserve
-    /// Whether the last segment was the reserve.
+    /// Whether the last segment was made from the reserve file.
     private var isInReserve: Bool = false
     /// Whether a failed write may have left valid frames after the last segment's end. A new segment would overlap
-    /// them, which recovery treats as corruption.
+    /// those frames, which recovery treats as corruption.
     private var hasUnfinishedWrite: Bool = false
     /// The size of the entries that this instance has made durable.
     private(set) var entryBytes: Int = 0
-    /// Every entry up to this position is on disk.
+    /// The position up to which every entry is on disk.
     private(set) var durable: UInt64
     private(set) var syncs: UInt64 = 0
-    /// The duration of the latest of those syncs.
+    /// The duration of the latest sync.
     private(set) var syncNanoseconds: UInt64 = 0
     private let clock: NodeClock
-    /// Whether the last segment is an earlier process's, and still has its unused space.
+    /// Whether the last segment was written by an earlier process, and its unused space has not been freed.
     private var hasUnusedTail = true
-    /// Set when a spare file did not fit: the free space at which the next attempt is made.
+    /// The amount of free disk space at which creating a spare file is retried; `nil` unless a spare file did not fit.
     private var retrySparesAt: UInt64?
 
-    /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the remains of a torn write can
-    /// never be mistaken for a frame.
+    /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
+    /// a torn write can never be mistaken for a frame.
     /// - Parameter relieve: frees space on a full disk, and returns whether it freed any.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
@@ -81,8 +83,8 @@ final class Journal {
         }
     }
 
-    /// Frees the unused space at the end of an earlier process's last segment, and returns its size. The file gets new
-    /// space before it is used again.
+    /// Frees the unused space at the end of an earlier process's last segment, and returns the number of bytes freed.
+    /// The file's space is allocated again before the file is reused.
     private func freeUnusedTail() -> Int {
         guard exchange(&hasUnusedTail, with: false), let last = segments.last else { return 0 }
         return last.file.free(from: last.end) ? last.file.length - last.end : 0
@@ -108,12 +110,12 @@ final class Journal {
 
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
 
-    /// The longest frame that needs neither the reserve nor new space from the disk.
+    /// The length of the longest frame that needs neither the reserve nor newly allocated disk space.
     var allocatedSpace: Int {
         spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : capacity
     }
 
-    /// How many bytes of values the reserve can still take; `nil` if the journal has none.
+    /// How many more bytes of values the reserve can hold; `nil` if the journal has no reserve.
     var reserveSpace: Int? {
         if reserve.isPresent { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
         return isInReserve ? max(capacity - reserve.deleteBytes, 0) : nil
@@ -160,8 +162,8 @@ final class Journal {
     }
 
     /// Makes later syncs cheap by filling the space ahead with zeros, after a write of `length` bytes at the segment's
-    /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes this
-    /// takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
+    /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes such a
+    /// change takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
     private static func writeAhead(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
         let end = segment.end + length
         guard end > segment.written else { return }
@@ -175,7 +177,7 @@ final class Journal {
         }
     }
 
-    /// Releases the segments whose entries are in the backend, except the current one. O(segments released).
+    /// Releases the segments whose entries are in the backend, except the current segment. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
         if isInReserve, !hasUnfinishedWrite, position >= durable, spares.contains(where: \.isAllocated) {
             try leaveReserve()
@@ -197,7 +199,8 @@ final class Journal {
         segments.removeFirst(count)
     }
 
-    /// Begins a segment in a spare file, so that the whole reserve is available again after its release.
+    /// Starts a new segment in a spare file, so that the segment in the reserve file can be released and the whole
+    /// reserve becomes available again.
     private func leaveReserve() throws(StorageError) {
         do {
             try startSegment(number: nextNumber, capacity: 0)
@@ -206,24 +209,24 @@ final class Journal {
         }
     }
 
-    /// Allocates a second file if there is only one, or else the reserve. A segment can be released only after the next
-    /// has begun, so a journal with one file cannot continue for long once the disk is full.
+    /// Allocates a second file if the journal has only one, and otherwise the reserve. A segment can be released only
+    /// after the next segment has started, so a journal with one file cannot continue for long once the disk is full.
     func addSpares() throws(StorageError) {
         guard missingSpareBytes > 0 else { return }
-        // No segment has this number.
+        // No segment has the number 0, so this name is unused.
         let name: String = Journal.spareName(0)
         do {
             guard lacksSpare else { return try reserve.create() }
             try files.create(name, length: segmentBytes).close()
             spares.append(JournalSpare(name: name, isAllocated: true))
         } catch  where error.code == .readOnly || error.code == .full {
-            // Under a quota, each further attempt could briefly take the space that other writes need. The next segment
-            // is allocated when it is needed, which reports a full disk.
+            // Postpone further attempts, because under a quota each one could briefly take the space that other writes
+            // need. The next segment is allocated on demand, and that allocation reports a full disk.
             retrySparesAt = freeBytes.map { $0 + UInt64(missingSpareBytes) } ?? .max
         }
     }
 
-    /// Forgets the spare files that are gone, so that `addSpares` creates them again.
+    /// Forgets the spare files that have been deleted, so that `addSpares` creates them again.
     func checkSpares() {
         if let needed = retrySparesAt, freeBytes ?? 0 >= needed { retrySparesAt = nil }
         // A directory that cannot be listed now, for lack of file descriptors for example, is checked the next time.
@@ -232,7 +235,7 @@ final class Journal {
         reserve.check(against: names)
     }
 
-    /// Returns the space of the files that were kept for reuse, and of the reserve, to the disk.
+    /// Deletes the spare files and the reserve, to free their disk space.
     func removeSpares() throws(StorageError) {
         retrySparesAt = nil
         do {
@@ -242,13 +245,13 @@ final class Journal {
             }
             try reserve.remove()
         } catch  where error.code == .readOnly || error.code == .full {
-            // The caller retries for as long as the disk is low.
+            // The caller retries for as long as the disk is low on space.
         }
     }
 
     private func recycle(_ segment: JournalSegment) throws(StorageError) {
-        // The reserve can have the length of a segment; the first spare then takes precedence. A segment of an earlier
-        // process may have holes.
+        // The reserve can have the same length as a segment. In that case, the file becomes a spare if there is none
+        // yet. A segment from an earlier process may have holes, so it cannot become the reserve.
         if segment.written > 0, segment.file.length != segmentBytes || !spares.isEmpty,
             try reserve.keep(segment.header.name, length: segment.file.length)
         {
@@ -262,8 +265,8 @@ final class Journal {
         spares.append(JournalSpare(name: spare, written: segment.written, isAllocated: segment.written > 0))
     }
 
-    /// Leaves one empty segment, if the backend has everything, so that the next opening reads only its header. Nothing
-    /// may be written afterwards.
+    /// Leaves only one empty segment if the backend has every entry, so that the next start reads only that segment's
+    /// header. Nothing may be written afterwards.
     func empty(applied: UInt64) throws(StorageError) {
         guard applied == durable, let active = segments.last else { return }
         try startSegment(number: active.header.number + 1, capacity: 0, isEmpty: true)
@@ -274,7 +277,7 @@ final class Journal {
         for segment in segments { segment.file.close() }
     }
 
-    /// An error that explains the danger and the remedy.
+    /// Returns the error for a corrupt journal, which explains the danger and the remedy.
     static func corruption(_ what: String, path: String = "") -> StorageError {
         StorageError(
             .damaged,
@@ -285,7 +288,7 @@ final class Journal {
 
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
 
-    /// `nil` if the disk does not report its free space.
+    /// The disk's free space; `nil` if the disk does not report it.
     private var freeBytes: UInt64? { (try? files.disk.space(in: files.path)).map { min($0.bytes, 1 << 62) } }
 
     private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
@@ -294,8 +297,8 @@ final class Journal {
         segments.last.map { $0.file.length - $0.end } ?? 0
     }
 
-    /// A failed sync poisons the journal. The kernel may have marked the pages clean, so a second sync would succeed
-    /// and prove nothing.
+    /// Syncs a file. A failed sync poisons the journal, because the kernel may have marked the pages clean, so that a
+    /// second sync would succeed and prove nothing.
     private static func sync(_ file: any StorageFile) throws(StorageError) {
         do {
             try file.sync()
@@ -309,9 +312,9 @@ final class Journal {
         }
     }
 
-    /// The file for a segment with space for a frame of `capacity` bytes. If the disk has no space for a whole segment,
-    /// this is the reserve, or else a short file, which is enough until the backend has the entries of the other
-    /// segments.
+    /// Returns the file for a new segment, with space for a frame of `capacity` bytes. If the disk has no space for a
+    /// full-size segment, returns the reserve or else a short file. A short file is enough until the backend has the
+    /// entries of the other segments.
     private func findFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
@@ -322,8 +325,8 @@ final class Journal {
             return (new, try files.create(new.name, length: max(segmentBytes, least)))
         } catch  where error.code == .full {
             if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
-            // That unused space may be the part of the reserve that is kept for deletes, which the backend must not
-            // get. The margin is for partly used blocks.
+            // Reuse the freed tail of the previous segment immediately. It may be the part of the reserve that is kept
+            // for deletes, which the backend must not get. The margin is for partly used blocks.
             if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, least) {
                 return (new, try files.create(new.name, length: rest))
             }
@@ -333,8 +336,8 @@ final class Journal {
         }
     }
 
-    /// A spare file with all its space allocated. A file of an earlier process may have holes, after a copy or on a
-    /// full disk.
+    /// Takes a spare file and makes sure that all its space is allocated. A file from an earlier process may have
+    /// holes, if it was copied or the disk was full.
     private func takeSpare() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         while let spare = spares.popLast() {
             guard let file = try files.openUnused(spare.name) else { continue }
@@ -364,7 +367,8 @@ final class Journal {
             try Journal.sync(file)
             try files.rename(spare.name, to: header.name)
         } catch let error {
-            // The file does not have a segment's name yet, so nothing has begun, and a retry is safe after a full disk.
+            // The file does not have a segment's name yet, so the segment has not started, and a retry after a full
+            // disk is safe.
             file.close()
             if isReserve, try reserve.keep(spare.name, length: file.length) { throw error }
             if file.length == segmentBytes { spares.append(spare) } else { try files.remove(spare.name) }

@@ -9,7 +9,8 @@ struct JournalDirectory: Sendable {
 
     func open(_ name: String) throws(StorageError) -> any StorageFile { try disk.open("\(path)/\(name)") }
 
-    /// `nil` if the file is gone. An operator may delete an unused file to free space.
+    /// Opens an unused file. Returns `nil` if the file does not exist, because an operator may delete an unused file to
+    /// free space.
     func openUnused(_ name: String) throws(StorageError) -> (any StorageFile)? {
         do {
             return try open(name)
@@ -18,7 +19,7 @@ struct JournalDirectory: Sendable {
         }
     }
 
-    /// Succeeds if the file is gone already; see `openUnused`.
+    /// Removes an unused file. Succeeds if the file does not exist; see `openUnused`.
     func removeUnused(_ name: String) throws(StorageError) {
         do {
             try remove(name)

@@ -92,7 +92,7 @@ enum JournalEntry {
 }
 
 extension JournalFrame {
-    /// Each `append` returns the number of bytes that the entry takes. O(its length).
+    /// Appends a put. Like every `append`, it returns the entry's size in bytes. O(size).
     func append(put partition: PartitionID, _ key: Key, _ record: Record) -> Int {
         let valueLength = record.value?.count ?? 0
         let length = 5 + key.bytes.count + RecordHeader.length + valueLength

@@ -9,8 +9,8 @@ import KVProtocols
 ///     32 payload
 ///
 /// The CRC starts with the salt of the segment and covers everything from byte 8 on, so frames from an earlier use of
-/// the file are never valid. The durable position lets recovery distinguish a torn end, which was never acknowledged,
-/// from corruption of acknowledged entries.
+/// the file are never valid. The durable position lets recovery distinguish a torn final write, which was never
+/// acknowledged, from corruption of acknowledged entries.
 ///
 /// `@unchecked Sendable`: owned by one thread at a time; ownership passes through the journal thread's monitor.
 final class JournalFrame: @unchecked Sendable {
@@ -63,8 +63,8 @@ final class JournalFrame: @unchecked Sendable {
         return UnsafeMutableRawBufferPointer(rebasing: memory[count..<count + length])
     }
 
-    /// Fills in the header for a segment with this salt. May be repeated for another segment or durable position.
-    /// The bytes stay valid until the frame changes.
+    /// Fills in the header for a segment with this salt, and returns the frame's bytes. May be repeated for another
+    /// segment or durable position. The bytes stay valid until the frame changes.
     func seal(salt: UInt64, durable: UInt64) -> UnsafeRawBufferPointer {
         for index in count..<paddedLength { memory[index] = 0 }
         memory.storeBytes(of: JournalFrame.magic.littleEndian, toByteOffset: 0, as: UInt32.self)
@@ -97,7 +97,8 @@ struct StoredFrame {
 
     var lastPosition: UInt64 { firstPosition + UInt64(entries) - 1 }
 
-    /// Whether a frame written when `position` was durable could start at `offset`; checks only two fields.
+    /// Whether a frame that was written when `position` was already durable could start at `offset`. Checks only two
+    /// header fields.
     static func mayStart(_ segment: UnsafeRawBufferPointer, at offset: Int, durableFrom position: UInt64) -> Bool {
         guard segment.count - offset >= JournalFrame.headerLength else { return false }
         guard
@@ -106,7 +107,7 @@ struct StoredFrame {
         return UInt64(littleEndian: segment.loadUnaligned(fromByteOffset: offset + 24, as: UInt64.self)) >= position
     }
 
-    /// `nil` unless a whole frame with a valid checksum starts at `offset`.
+    /// Parses the frame at `offset`. Returns `nil` unless it is complete and has a valid checksum.
     init?(_ segment: UnsafeRawBufferPointer, at offset: Int, salt: UInt64) {
         guard offset >= 0, segment.count - offset >= JournalFrame.headerLength else { return nil }
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: segment[offset...]))

@@ -1,17 +1,17 @@
-/// How long the journal's thread lets entries accumulate before it writes and syncs them.
+/// Calculates how long the journal's thread lets entries accumulate before it writes and syncs them.
 ///
 /// With idle CPUs it is best not to wait. But if the thread that submits entries is always running or waiting for a
-/// CPU, frequent syncs of few entries make that worse: each one adds a turn, here and on the nodes that are notified.
-/// Waiting leads to fewer turns with more operations each, and costs a client less than queueing for the CPU would.
-/// PostgreSQL's `commit_delay` does the same, but is set manually. docs/maintainers/measurements.md has measurements of
-/// both.
+/// CPU, frequent syncs of few entries add to its load: each sync causes another turn of the event loop, on this node
+/// and on the nodes that are notified. Waiting leads to fewer turns with more operations each, and costs a client less
+/// than queueing for the CPU would. PostgreSQL's `commit_delay` does the same, but is set manually.
+/// docs/maintainers/measurements.md has measurements of both.
 struct JournalPacing: Sendable {
-    /// The longest wait in microseconds. A longer one collects no more entries, because clients have no more in
-    /// progress.
+    /// The longest wait, in microseconds. A longer wait would collect no more entries, because clients have no further
+    /// requests in progress.
     static let longestWait = 1_500
-    /// If the last sync had at least this many entries, several clients may be waiting.
+    /// The minimum number of entries in the last sync for any wait. With that many, several clients may be waiting.
     static let load: UInt64 = 4
-    /// The range of the thread's load over which the wait grows from zero to the longest.
+    /// The range of the submitting thread's utilization over which the wait grows from zero to `longestWait`.
     static let busy = 0.55...0.75
     /// The interval between two measurements of the thread's times, in nanoseconds.
     static let interval: UInt64 = 100_000_000
@@ -19,7 +19,7 @@ struct JournalPacing: Sendable {
     private var entries: UInt64 = 0
     private var occupied: UInt64 = 0
     private var lookedAt: UInt64 = 0
-    /// The share of its time that the thread ran or was ready to run.
+    /// The submitting thread's utilization: the fraction of time in which it ran or was ready to run.
     private(set) var share = 0.0
 
     /// Records a completed sync of this number of entries.
@@ -27,8 +27,8 @@ struct JournalPacing: Sendable {
 
     func isDue(at now: UInt64) -> Bool { now >= lookedAt + JournalPacing.interval }
 
-    /// Records how long the thread has run or waited for a CPU since it started. Times are in nanoseconds, from any
-    /// monotonic clock.
+    /// Records how long the submitting thread has run or waited for a CPU since it started. Times are in nanoseconds,
+    /// from any monotonic clock.
     mutating func looked(occupied: UInt64, at now: UInt64) {
         if lookedAt > 0, now > lookedAt, occupied >= self.occupied {
             share = min(1, Double(occupied - self.occupied) / Double(now - lookedAt))

@@ -2,13 +2,13 @@ import KVProtocols
 
 /// The result of opening a journal: the segments still in use, and every entry that the backend lacks, in order.
 ///
-/// Reading stops at the first incomplete or invalid frame. That is the end of the journal if nothing was acknowledged
-/// after it. Otherwise it is corruption, which is reported and never skipped.
+/// Reading stops at the first incomplete or invalid frame. That frame is the end of the journal if nothing was
+/// acknowledged after it. Otherwise the journal is corrupt, which is reported and never skipped.
 ///
-/// A write torn by a power failure is indistinguishable from later corruption only in the journal's very last write, or
-/// if everything after some point was zeroed. No later frame then proves that the data was once intact. If it was, the
-/// position is lower than this node reported before, which the controller detects because `NodeStorage.durable` only
-/// grows.
+/// A write torn by a power failure is indistinguishable from later corruption in only two cases: it is the journal's
+/// very last write, or everything after some point was zeroed. No later frame then proves that the data was once
+/// intact. If the data was once intact, the recovered position is lower than a position that this node reported before.
+/// The controller detects that, because `NodeStorage.durable` never decreases.
 struct JournalRecovery {
     let files: JournalDirectory
     let directory: UInt64
@@ -18,10 +18,11 @@ struct JournalRecovery {
     /// The position of the last entry ever made durable in this data directory.
     private(set) var lastPosition: UInt64
 
+    /// Reads the journal.
     /// - Parameters:
-    ///   - applied: the position up to which the backend has everything; `nil` for a backend that is not durable, whose
-    ///     journal may begin anywhere.
-    ///   - entry: called with each entry above `applied`.
+    ///   - applied: the position up to which the backend has every entry; `nil` for a backend that is not durable,
+    ///     whose journal may begin anywhere.
+    ///   - entry: called with each entry after `applied`.
     /// - Throws: `.damaged`, `.foreign`, or the errors of reading files and of `entry`.
     init(
         files: JournalDirectory, directory: UInt64, segmentBytes: Int, applied: UInt64?,
@@ -49,7 +50,8 @@ struct JournalRecovery {
         guard lastPosition >= applied ?? 0 else { throw Journal.corruption("it ends before the backend's checkpoint") }
     }
 
-    /// Adopts reusable files, deletes others, and returns the numbers of the segments in ascending order.
+    /// Adopts the reusable spare files, deletes the other spare files, and returns the numbers of the segments in
+    /// ascending order.
     private mutating func classifyFiles(_ names: [String], segmentBytes: Int) throws(StorageError) -> [UInt64] {
         for name in names.sorted() where name.hasPrefix("spare-") {
             let file = try files.open(name)
@@ -62,7 +64,7 @@ struct JournalRecovery {
         return names.compactMap(SegmentHeader.number(of:)).sorted()
     }
 
-    /// Reads one segment and returns the position that must follow it.
+    /// Reads one segment, and returns the position at which the next segment must start.
     private mutating func read(
         _ number: UInt64, isLast: Bool, next: UInt64?, applied: UInt64, isDurable: Bool,
         entry: (UInt64, JournalEntry) throws(StorageError) -> Void
@@ -77,7 +79,7 @@ struct JournalRecovery {
             throw Journal.corruption("a segment's name does not match its header", path: name)
         }
         guard file.length >= header.length else { throw Journal.corruption("a segment is truncated", path: name) }
-        // A gap is harmless only if the backend has all of its entries.
+        // A gap is harmless only if the backend has all entries in the gap.
         let expected = next ?? (isDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
         guard header.firstPosition >= expected else { throw Journal.corruption("segments overlap", path: name) }
         guard header.firstPosition == expected || (isDurable && header.firstPosition <= applied + 1) else {
@@ -97,7 +99,8 @@ struct JournalRecovery {
         "the backend has none of this node's data: its database file is missing or was replaced, or its options name "
             + "another store; restore the file or the options, or \(StorageError.rebuildAdvice)")
 
-    /// An unreadable block may hold acknowledged entries, so it is corruption like any other.
+    /// Reads from the start of the file. An unreadable block may hold acknowledged entries, so it is reported as
+    /// corruption.
     private static func load(
         _ file: any StorageFile, _ name: String, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageError) -> Int {
@@ -153,8 +156,8 @@ struct JournalRecovery {
         guard reader.isAtEnd else { throw Journal.corruption("a frame has extra bytes after its entries", path: path) }
     }
 
-    /// Checks that the end is only torn. A later frame that was written when `position` was already durable proves that
-    /// the frame at the end was once intact and acknowledged.
+    /// Checks that the invalid data at `end` is a torn write, and not corruption. If a later frame was written when
+    /// `position` was already durable, the frame at `end` was once intact and acknowledged.
     private static func requireTornEnd(
         _ bytes: UnsafeRawBufferPointer, from end: Int, salt: UInt64, position: UInt64, path: String
     ) throws(StorageError) {

@@ -1,22 +1,23 @@
 import KVProtocols
 
-/// An allocated file that becomes the journal's next segment when the disk has no space for one.
+/// A preallocated file that becomes the journal's next segment when the disk has no space for a new segment.
 ///
 /// A transaction in flight blocks its partition's other transactions, including deletes, until the journal has written
-/// it twice. The largest ones exceed the ballast. The file is renamed rather than deleted, because the backend or
-/// another program would take the freed space. For one thread at a time.
+/// it twice. The largest transactions exceed the ballast. The file is renamed rather than deleted, because the backend
+/// or another program would take the freed space. Must be used by one thread at a time.
 struct JournalReserve {
     private static let name: String = "reserve"
 
-    /// The length of the file, or of the next one if there is none.
+    /// The length of the file, or of the next file to be created if there is none.
     private(set) var length: Int
-    /// Greater than `length` once the journal has had a write for which `length` is too short.
+    /// The length that the file should have. It exceeds `length` once the journal has had a write for which `length` is
+    /// too short.
     private(set) var wantedLength: Int
     private let longest: Int
     private let files: JournalDirectory
     private(set) var isPresent: Bool = false
 
-    /// Adopts the file of an earlier process, if it has one of the lengths.
+    /// Adopts the reserve file of an earlier process, if its length is in `lengths`.
     init(_ files: JournalDirectory, lengths: ClosedRange<Int>) throws(StorageError) {
         self.files = files
         longest = lengths.upperBound
@@ -31,7 +32,7 @@ struct JournalReserve {
                 try files.remove(name)
             }
         }
-        // Its name must be durable before it gets a new header; see `Journal.release`.
+        // The file's name must be durable before the file gets a new header; see `Journal.release`.
         if isPresent { try files.sync() }
     }
 
@@ -40,14 +41,15 @@ struct JournalReserve {
 
     var needsFile: Bool { !isPresent || length < wantedLength }
 
-    /// A restore, or a node with a different configuration file, can bring larger writes than this node expects.
+    /// Raises `wantedLength` if a frame is too large for the reserve. A restore, or a node with a different
+    /// configuration file, can bring larger writes than this node expects.
     mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = longest } }
 
-    /// An operator may have deleted the file to free space.
+    /// Checks that the file is still among `names`. An operator may have deleted it to free space.
     mutating func check(against names: [String]) { isPresent = isPresent && names.contains(Self.name) }
 
-    /// Creates the file if the disk has space for two, and otherwise leaves nothing behind. The space is tested by
-    /// allocating it, because the reported free space does not account for quotas.
+    /// Creates the file if the disk has space for two such files, and otherwise leaves nothing behind. The space is
+    /// tested by allocating it, because the reported free space does not account for quotas.
     mutating func create() throws(StorageError) {
         let probe: String = "\(Self.name)-probe"
         try files.create(probe, length: wantedLength).close()
@@ -61,7 +63,7 @@ struct JournalReserve {
         try result.get()
     }
 
-    /// Hands over the file, if there is one. The caller renames it, or gives it back with `keep`.
+    /// Hands over the file, if there is one. The caller must rename it, or return it with `keep`.
     mutating func take() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         guard isPresent else { return nil }
         let file: (any StorageFile)? = try files.openUnused(Self.name)
@@ -69,7 +71,8 @@ struct JournalReserve {
         return file.map { (JournalSpare(name: Self.name, isAllocated: true), $0) }
     }
 
-    /// Makes a file without holes the reserve, if one is missing and the length matches. Returns whether it did.
+    /// Adopts a file as the reserve, if there is no reserve and the length matches. The file must have no holes.
+    /// Returns whether it was adopted.
     mutating func keep(_ name: String, length: Int) throws(StorageError) -> Bool {
         guard !isPresent, length == self.length else { return false }
         if name != Self.name { try files.rename(name, to: Self.name) }
@@ -85,7 +88,8 @@ struct JournalReserve {
         try files.sync()
     }
 
-    /// A crash may have interrupted the allocation, and a copied file may have holes.
+    /// Allocates the file's space and returns its length, or `nil` if the file is unusable. A crash may have
+    /// interrupted the original allocation, and a copied file may have holes.
     private func usableLength(in lengths: ClosedRange<Int>) throws(StorageError) -> Int? {
         let file: any StorageFile = try files.open(Self.name)
         defer { file.close() }

@@ -16,11 +16,12 @@ struct SegmentHeader: Hashable {
     var firstPosition: UInt64
     /// The length of the whole file; a shorter file was truncated.
     var length: Int
-    /// Set by a clean stop: there are no frames after the header.
+    /// Whether a clean stop has promised that no frames follow the header.
     var isEmpty = false
 
-    /// The salt differs for each use of a file in this data directory. Two uses differ in the low half, which alone
-    /// guarantees different CRC states, so no frame from an earlier use can be mistaken for a new one.
+    /// The salt of the frames' checksums, which differs for each use of a file in this data directory. Two salts differ
+    /// in their low 32 bits, which alone guarantees different CRC states, so no frame from an earlier use can be
+    /// mistaken for a new one.
     var salt: UInt64 { directory & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
 
     var name: String { "segment-\(hexadecimal(number))" }
@@ -73,8 +74,8 @@ struct SegmentHeader: Hashable {
             directory: directory, number: number, firstPosition: firstPosition, length: length, isEmpty: rest & 1 == 1)
     }
 
-    /// The highest valid number. Numbers and positions grow by one, so no journal reaches it, and sums of untrusted
-    /// numbers from files can't overflow.
+    /// The highest valid segment number or position. Both grow in steps of one, so no journal reaches this limit. It
+    /// keeps sums of untrusted numbers from files from overflowing.
     static let highest: UInt64 = 1 << 62
 
     /// The number in a segment's name; `nil` for any other name.
@@ -93,9 +94,9 @@ struct SegmentHeader: Hashable {
 struct JournalSegment {
     var header: SegmentHeader
     var file: any StorageFile
-    /// The position of its last entry; one less than the first while there is none.
+    /// The position of the last entry; `header.firstPosition - 1` while the segment is empty.
     var lastPosition: UInt64
-    /// The end of its frames.
+    /// The offset at which the frames end.
     var end: Int
     /// The length up to which the file is known to have been written, in this use or an earlier one.
     var written = 0
@@ -104,7 +105,7 @@ struct JournalSegment {
 /// A former segment's file that is kept for reuse.
 struct JournalSpare {
     var name: String
-    /// See `JournalSegment.written`; 0 when this process did not write it.
+    /// The same as `JournalSegment.written`; 0 if this process did not write the file.
     var written = 0
     /// Whether the file is known to have no holes.
     var isAllocated: Bool = false

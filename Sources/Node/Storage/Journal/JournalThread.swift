@@ -9,7 +9,7 @@ import KVProtocols
 /// `@unchecked Sendable`: after `init`, only the thread that runs the steps touches `journal`, `unwritten` and
 /// `hasEnded`, and `finish` does once that thread has exited; everything else is behind the monitor.
 final class JournalThread: StorageWorker, @unchecked Sendable {
-    /// The number of frames kept for reuse, and the largest size worth keeping.
+    /// The maximum number of frames kept for reuse, and the maximum capacity of such a frame.
     private static let freeLimit = 4
     private static let freeCapacity = 2 << 20
 
@@ -51,17 +51,17 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var isStopping = false
         var metrics: Metrics
         var syncTimes = DurationHistogram()
-        /// Frames are being written.
+        /// Whether frames are being written.
         var isBusy = false
         var pacing = JournalPacing()
-        /// Why the last write failed. Errors that `passes` accepts are retried; others are permanent.
+        /// The error of the last write. A temporary error (see `passes`) is retried; any other error is permanent.
         var error: StorageError?
 
         var isPoisoned: Bool { error.map { !JournalThread.passes($0) } ?? false }
     }
 
-    /// Whether the error is temporary: a full disk can get space again, and a read-only one can be remounted. Nothing
-    /// was synced, so the outcome is certain.
+    /// Whether the error is temporary: space can be freed on a full disk, and a read-only disk can be remounted.
+    /// Nothing was synced, so the outcome is certain.
     private static func passes(_ error: StorageError) -> Bool { error.code == .full || error.code == .readOnly }
 
     private enum Work {
@@ -78,7 +78,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     /// The frames that did not fit on the disk.
     private var unwritten: ArraySlice<JournalFrame> = []
     private var hasEnded = false
-    /// `nil` if the caller runs the steps.
+    /// The journal's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -96,7 +96,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     var metrics: Metrics { monitor.look { $0.metrics } }
     var syncTimes: DurationHistogram { monitor.look { $0.syncTimes } }
 
-    /// Queues the frames and returns an empty one for reuse, if there is any. O(frames), without waiting for the disk.
+    /// Queues the frames, and returns an empty frame for reuse if one is available. O(frames), without waiting for the
+    /// disk.
     func submit(_ frames: [JournalFrame]) -> JournalFrame? {
         monitor.update { state in
             if state.isPoisoned { return frames.last }
@@ -105,8 +106,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Must be called periodically by the thread that submits frames, whose load determines how long they accumulate.
-    /// O(1).
+    /// Measures the calling thread's load, which determines how long frames accumulate. Must be called periodically by
+    /// the thread that submits frames. O(1).
     func pace() {
         guard thread != nil, case let now = Clocks.monotonicNanoseconds(), monitor.look({ $0.pacing.isDue(at: now) }),
             let occupied = ThreadOccupancy.nanoseconds()
@@ -114,12 +115,12 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         monitor.look { $0.pacing.looked(occupied: occupied, at: now) }
     }
 
-    /// Lets the thread recycle segments when it is free.
+    /// Requests that the thread recycle the segments up to this position when it is idle.
     func release(upTo position: UInt64) {
         monitor.update { $0.released = position }
     }
 
-    /// Lets the thread change the files that are kept for reuse, as part of a release.
+    /// Requests a change of the spare files, which the thread makes as part of a release.
     func changeSpares(_ change: SpareChange) {
         monitor.update { state in
             if change != .check || state.spareChange == nil { state.spareChange = change }
@@ -128,7 +129,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     }
 
     /// Waits until all submitted frames are durable.
-    /// - Throws: `.full` or `.poisoned` when they are not.
+    /// - Throws: `.full` or `.poisoned` if they could not be made durable.
     func drain() throws(StorageError) {
         if thread == nil { runWhileBusy() }
         let error = monitor.wait { state -> StorageError?? in
@@ -138,8 +139,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if let error { throw error }
     }
 
-    /// Stops the thread without waiting for queued frames; call `drain` first to keep them. With `applied`, the
-    /// position up to which the backend has everything, the journal is left empty.
+    /// Stops the thread without waiting for queued frames; call `drain` first to keep them. `applied` is the position
+    /// up to which the backend has every entry. If it is given, the journal is left empty.
     func finish(applied: UInt64?) throws(StorageError) {
         monitor.update { $0.isStopping = true }
         if let thread { thread.join() } else { run() }
@@ -148,7 +149,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             do {
                 try journal.empty(applied: applied)
             } catch  where JournalThread.passes(error) {
-                // There is no space for an empty segment. The only effect is that the next start reads the full one.
+                // There is no space for an empty segment. The only effect is that the next start reads the whole last
+                // segment.
             }
         }
     }
@@ -200,7 +202,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         do {
             try journal.write(&unwritten) { done in recycle(done) }
             unwritten = []
-            // The flag changes only now, so that a caller that waits for idleness finds the events already sent.
+            // Clear the flag only now, so that all events have been sent when a caller that waits for idleness
+            // continues.
             monitor.update { $0.isBusy = false }
             return .worked
         } catch  where JournalThread.passes(error) {

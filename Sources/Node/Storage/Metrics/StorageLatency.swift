@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// How long the operations of a node's storage have taken since it was opened. Failed operations are not counted.
+/// The durations of a node's storage operations since the storage was opened. Failed operations are not counted.
 package struct StorageLatency: Hashable, Sendable {
     /// Batches that the flusher applied to the backend, including the backend's own fsync.
     package var commits = DurationHistogram()
-    /// The operations in all those batches together.
+    /// The total number of operations in the batches that `commits` counts.
     package var committedOperations: UInt64 = 0
     /// Lookups of one record or version that reached the backend. Scans and the scrub are excluded.
     package var reads = DurationHistogram()
@@ -15,7 +15,7 @@ package struct StorageLatency: Hashable, Sendable {
 }
 
 extension NodeStorage {
-    /// O(1), without waiting for the disk.
+    /// The latency histograms. O(1), without waiting for the disk.
     package var latency: StorageLatency {
         var latency = StorageLatency()
         (latency.commits, latency.committedOperations) = flusher.commits

@@ -22,12 +22,12 @@ public struct StorageStatistics: Hashable, Sendable {
     public var durable: UInt64
     /// Position up to which the backend has everything.
     public var flushed: UInt64
-    /// All zero when scrubbing is turned off.
+    /// The scrub's statistics; all zero when scrubbing is turned off.
     public var scrub: ScrubMetrics
-    /// The space that the node takes besides its backend: the journal with its spare files, and the ballast.
+    /// The disk space that the node uses in addition to its backend: the journal with its spare files, and the ballast.
     package var reservedBytes: UInt64 = 0
     /// The bytes that are missing from the journal's reserve and the ballast.
     package var missingReserveBytes: UInt64 = 0
-    /// See `Heartbeat.bytesForMoves`.
+    /// The space that is available for new replicas; see `Heartbeat.bytesForMoves`.
     package var bytesForMoves: UInt64?
 }

@@ -16,7 +16,7 @@ enum ThreadOccupancy {
         return text.flatMap(sum)
     }
 
-    /// The sum of the first two of `running waiting slices`.
+    /// Parses the content of `schedstat`, `running waiting slices`, and returns the sum of the first two numbers.
     static func sum(_ text: String) -> UInt64? {
         let numbers = text.split(whereSeparator: \.isWhitespace).prefix(2).compactMap { UInt64($0) }
         guard numbers.count == 2 else { return nil }

@@ -1,11 +1,12 @@
 import KVProtocols
 
-/// One generation's entries of a partition. A single dictionary would block the event loop when it grows from hundreds
-/// of thousands of entries, so the keys beyond the first ones go into shards, which grow one at a time.
+/// One generation's entries of a partition. A single dictionary with hundreds of thousands of entries would block the
+/// event loop whenever it grows. The keys beyond the first `unshardedCount` therefore go into shards, which grow one at
+/// a time.
 struct OverlayEntries: Sendable {
     typealias Table = [OverlayKey: OverlayEntry]
 
-    /// Not a tuple, because arrays copy and free those through the runtime.
+    /// A key and its entry. This is a struct because arrays copy and free tuples through calls into the Swift runtime.
     struct Item: Sendable {
         let key: OverlayKey
         let value: OverlayEntry
@@ -20,7 +21,7 @@ struct OverlayEntries: Sendable {
 
     var count: Int { shards.reduce(first.count) { $0 + $1.count } }
 
-    /// In no order.
+    /// All entries, in no particular order.
     var all: [Item] {
         var all: [Item] = []
         all.reserveCapacity(count)
@@ -34,7 +35,7 @@ struct OverlayEntries: Sendable {
         first[key] ?? (shards.isEmpty ? nil : shards[Self.shard(of: key)][key])
     }
 
-    /// Returns the entry that it replaces.
+    /// Sets the key's entry, and returns the entry that it replaces.
     mutating func set(_ key: OverlayKey, _ entry: OverlayEntry) -> OverlayEntry? {
         if first.count < Self.unshardedCount { return first.updateValue(entry, forKey: key) }
         if let index = first.index(forKey: key) { return exchange(&first.values[index], with: entry) }
@@ -42,7 +43,8 @@ struct OverlayEntries: Sendable {
         return shards[Self.shard(of: key)].updateValue(entry, forKey: key)
     }
 
-    /// The square gives the first shard about twice the keys of the last. Equal shards would all grow in the same turn.
+    /// The index of the key's shard. Squaring gives the first shard about twice as many keys as the last. Shards of
+    /// equal size would all grow in the same turn of the event loop.
     private static func shard(of key: OverlayKey) -> Int {
         let position: Int = 1_024 + Int(key.key.code % 1_024)
         return position * position / 65_536 - 16

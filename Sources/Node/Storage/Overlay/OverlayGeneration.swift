@@ -1,7 +1,7 @@
 import Glibc
 import KVProtocols
 
-/// A key in the form in which the overlay looks it up and sorts it: by whole runs of bytes, not byte by byte.
+/// A key wrapper for the overlay's lookups and sorting, which compares whole runs of bytes instead of single bytes.
 struct OverlayKey: Hashable, Sendable {
     let key: Key
 
@@ -14,8 +14,8 @@ struct OverlayKey: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { key.hash(into: &hasher) }
     func _rawHashValue(seed: Int) -> Int { key._rawHashValue(seed: seed) }
 
-    /// The eight bytes after the first `start` as an integer, padded with zeros. For keys that share the first `start`
-    /// bytes, integers that differ are in the same order as the keys.
+    /// The eight bytes at offset `start` as an integer, padded with zeros. If two keys share their first `start` bytes
+    /// and their integers differ, the integers are in the same order as the keys.
     func number(from start: Int) -> UInt64 {
         key.bytes.withUnsafeBytes { bytes in
             if bytes.count >= start + 8 {
@@ -29,7 +29,7 @@ struct OverlayKey: Hashable, Sendable {
         }
     }
 
-    /// How many of the first `limit` bytes two keys have in common.
+    /// The length of the common prefix of two keys, up to `limit`.
     static func sharedLength(_ left: Key, _ right: Key, limit: Int) -> Int {
         left.bytes.withUnsafeBytes { left in
             right.bytes.withUnsafeBytes { right in
@@ -61,12 +61,12 @@ enum OverlayEntry: Sendable {
     /// The key is to be removed from the backend, which may have a record.
     case purged
 
-    /// Whether a backend needs less space for it than for a value.
+    /// Whether the entry is a tombstone or a purge, which needs less space in a backend than a value.
     var isDelete: Bool {
         if case .record(let record) = self { record.isTombstone } else { true }
     }
 
-    /// The memory of the entry without the key and the dictionary's share.
+    /// The size of the entry's value. It excludes the key and the dictionary's overhead.
     var bytes: Int {
         switch self {
         case .record(let record): record.value?.count ?? 0
@@ -78,12 +78,16 @@ enum OverlayEntry: Sendable {
 /// The changes of one partition's records since the last flush began.
 struct OverlayPartition: Sendable {
     var entries: OverlayEntries = OverlayEntries()
-    /// Whether all older data (an older generation, the backend) is gone.
+    /// Whether the partition was wiped in this generation, which hides its data in the older generation and the
+    /// backend.
     var isWiped = false
     var isTouched = false
 
-    /// The entries in order of keys. It sorts numbers, not references, whose reference counts would cost more than
-    /// comparisons. The numbers come from the bytes after the prefix that all keys share, as keys of one kind often do.
+    /// Returns the entries in key order.
+    ///
+    /// It sorts integers instead of keys, because the reference counting for keys would cost more than the comparisons.
+    /// The integers come from the bytes after the common prefix of all keys, since keys of one kind often share a
+    /// prefix.
     func sorted() -> some RandomAccessCollection<OverlayEntries.Item> {
         let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
@@ -111,13 +115,14 @@ struct OverlayPartition: Sendable {
                 start = end
             }
         }
-        // A sorted copy would fetch every key and value from memory once more, to count its references.
+        // Return a lazy view. A sorted copy would fetch every key and value from memory again, to update its reference
+        // count.
         return order.lazy.map { unordered[$0.index] }
     }
 }
 
-/// Everything staged between two flushes, one entry per key. While it accepts changes it belongs to the node's core;
-/// during its flush it is immutable and shared with the flusher.
+/// All changes staged between two flushes, with one entry per key. While the generation accepts changes, it belongs to
+/// the node's core. During its flush, it is immutable and shared with the flusher.
 struct OverlayGeneration: Sendable {
     /// The estimated memory of an entry besides key and value: dictionary slot, record, two array headers.
     static let entryOverhead = 160
@@ -125,9 +130,9 @@ struct OverlayGeneration: Sendable {
     var partitions: [OverlayPartition]
     /// The keys of each partition's entries, for scans.
     var indexes: [OverlayIndex]
-    /// The partitions with a change, in the order of their first one.
+    /// The partitions that have changed, in the order of their first change.
     private(set) var touched: [Int] = []
-    /// The partitions that received values that expire, with the earliest expiry.
+    /// The partitions that received expiring values, each with its earliest expiry time.
     private(set) var expiring: [Int: UInt64] = [:]
     /// The partitions' states that changed.
     private(set) var states: [Int: PartitionState] = [:]
@@ -173,7 +178,7 @@ struct OverlayGeneration: Sendable {
         registers[partition] = register
     }
 
-    /// O(entries of the partition).
+    /// Drops the partition's changes, and marks the partition as wiped. O(entries of the partition).
     mutating func wipe(_ partition: Int) {
         touch(partition)
         for item in partitions[partition].entries.all {

@@ -6,7 +6,8 @@ struct OverlayIndex: Sendable {
     private static let maximumUnsorted: Int = 2_048
     private static let longestRun: Int = 16_384
 
-    /// Disjoint. Each is more than twice as long as the next, unless they would exceed `longestRun` together.
+    /// The sorted runs, which are disjoint. Each run is more than twice as long as the next, unless the two together
+    /// would exceed `longestRun`.
     private(set) var runs: [[Key]] = []
     private var unsorted: [Key] = []
 
@@ -48,7 +49,7 @@ struct OverlayIndex: Sendable {
         runs.append(run)
     }
 
-    /// Keys that both have appear once.
+    /// Merges two sorted runs. A key that is in both appears once.
     static func merge(_ left: ArraySlice<Key>, _ right: ArraySlice<Key>) -> [Key] {
         var merged: [Key] = []
         merged.reserveCapacity(left.count + right.count)

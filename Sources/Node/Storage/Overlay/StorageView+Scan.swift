@@ -1,7 +1,8 @@
 import KVProtocols
 
 extension StorageView {
-    /// One page of the merged view. It costs about as much as the backend's page.
+    /// Returns one page of the backend's records, merged with the overlay. It costs about as much as a page of the
+    /// backend.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         var request = request
         while true {
@@ -32,7 +33,7 @@ extension StorageView {
     private func merged(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
         let staged = overlaidEntries(request)
         if staged.isEmpty { return stored }
-        // Beyond the end of the shorter source, the other may lack keys.
+        // The result ends where the shorter of the two sources ends, because that source may have further keys.
         let reach = [stored.reach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
         let entries = Self.merge(staged, over: stored.entries, values: request.values)
             .prefix { entry in reach.map { entry.key <= $0 } ?? true }

@@ -7,8 +7,8 @@ final class StorageView {
     let prefetcher: Prefetcher
     let seed: UInt64
     var active: OverlayGeneration
-    /// The generation being flushed, until it is in the backend; otherwise empty. It is not an optional, because
-    /// unwrapping one would copy it.
+    /// The generation being flushed; empty when no flush is in progress. It is not an optional, because unwrapping an
+    /// optional would copy the generation.
     private(set) var flushing: OverlayGeneration
     private(set) var isFlushing = false
     private let empty: OverlayGeneration
@@ -16,15 +16,15 @@ final class StorageView {
     private var registers: [Int: Register] = [:]
     /// Partitions whose transaction record could not be read when the data directory was opened.
     var corruptRegisters: Set<Int> = []
-    /// How many parts of each partition's transaction record the backend may have.
+    /// For each partition, the maximum number of parts that its transaction record has in the backend.
     var registerParts: [Int: Int] = [:]
     var digests: [PartitionDigest]
     /// The highest version ever put into each partition.
     var newest: [Version]
-    /// By partition, the keys that were written while the backend was unavailable. The versions that they replace
-    /// are still in the digest, and only the backend knows them, so no flush may begin.
+    /// For each partition, the keys that were written while the backend was unavailable. The versions that these writes
+    /// replaced are still in the digest, and only the backend knows them, so no flush may begin.
     private(set) var unsettled: [Int: [Key]] = [:]
-    /// Recent versions of keys, which match those in the digest.
+    /// The recently used versions of keys. They match the versions in the digest.
     private let versions: VersionCache
 
     init(backend: any StorageBackend, partitions: Int, seed: UInt64, versionCache: VersionCache? = nil) {
@@ -50,7 +50,8 @@ final class StorageView {
         isFlushing = true
     }
 
-    /// Removes the flushed generation, which the backend now has, and returns it, because freeing it takes time.
+    /// Removes the flushed generation, which the backend now has. The generation is returned so that it can be freed
+    /// elsewhere, because freeing it takes time.
     func endFlush() -> OverlayGeneration {
         prefetcher.flushed(flushing)
         defer {
@@ -60,7 +61,7 @@ final class StorageView {
         return flushing
     }
 
-    /// Merges the generation whose flush was taken back into the active one.
+    /// Merges the generation of a withdrawn flush back into the active generation.
     func takeBackFlush() {
         var all = endFlush()
         all.absorb(active)
@@ -180,7 +181,8 @@ final class StorageView {
         active.setState(Int(partition.rawValue), state)
     }
 
-    /// - Throws: `.damaged`
+    /// The partition's transaction record, if any.
+    /// - Throws: `.damaged` if the record is corrupt.
     func register(of partition: PartitionID) throws(StorageError) -> Register? {
         guard !corruptRegisters.contains(Int(partition.rawValue)) else { throw BackendRegister.corruption(partition) }
         return registers[Int(partition.rawValue)]

@@ -2,11 +2,11 @@ import Glibc
 import KVProtocols
 
 /// The versions of recently written or requested keys, so that another write of the same key need not look up the
-/// replaced version in the backend. Entries may be evicted at any time; those present agree with the overlay and the
-/// backend.
+/// replaced version in the backend. Entries may be evicted at any time. An entry that is present agrees with the
+/// overlay and the backend.
 ///
-/// Each key has two possible positions in this table, and a new key evicts one of the entries if both are taken. A
-/// 64-bit hash that no client can predict identifies the key. Memory pages are touched only as they are used.
+/// Each key has two possible positions in this table, and a new key evicts one of the entries if both are taken. A key
+/// is identified by a 64-bit hash that no client can predict. Memory pages are touched only as they are used.
 final class VersionCache {
     private struct Entry {
         /// The hash of the key and its partition; 0 if the entry is empty.
@@ -16,13 +16,13 @@ final class VersionCache {
         var node: UInt32
     }
 
-    /// Selects the first of a tag's two positions.
+    /// The mask that selects the first of a tag's two positions.
     private let mask: UInt64
     private let entries: UnsafeMutablePointer<Entry>
-    /// The salts for the tags of each partition. Changing one invalidates all entries of its partition.
+    /// Each partition's salt for its tags. Changing a salt invalidates all entries of that partition.
     private var salts: [UInt64]
     private var lastSalt: UInt64
-    /// Derived from the process's random hash seed.
+    /// The key of the hash function, derived from the process's random hash seed.
     private let secret = (UInt64(truncatingIfNeeded: 0.hashValue), UInt64(truncatingIfNeeded: 1.hashValue))
 
     /// - Parameter places: the table's size, a power of two; the default takes 4 MiB. Simulations use 2: all keys then

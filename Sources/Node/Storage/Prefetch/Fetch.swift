@@ -12,7 +12,7 @@ enum BackendRead: Sendable {
         case page(ScanStep)
         case failure(StorageError)
 
-        /// An estimate of the memory that the response holds.
+        /// The estimated memory of the response, in bytes.
         var bytes: Int {
             switch self {
             case .record(let record): record?.value?.count ?? 0
@@ -22,7 +22,7 @@ enum BackendRead: Sendable {
         }
     }
 
-    /// Blocks until the backend responds.
+    /// Runs the read. Blocks until the backend responds.
     func run(on backend: any StorageBackend) -> Response {
         do {
             switch self {
@@ -36,12 +36,12 @@ enum BackendRead: Sendable {
     }
 }
 
-/// Entries in key order, complete up to `reach`; `nil` is the end of the partition.
+/// Entries in key order, complete up to the key `reach`. A `reach` of `nil` means the end of the partition.
 typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
 
 extension StorageBackend {
     /// Scans up to the request's limit, even if the backend returns shorter pages. A caller that needs a whole range
-    /// fetches one page per retry, so its first short page could expire before the last one arrives.
+    /// fetches one page per retry, so with short pages the first could expire from the cache before the last arrives.
     fileprivate func fullScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var (rest, entries) = (request, [ScanPage.Entry]())
         while true {
@@ -52,7 +52,7 @@ extension StorageBackend {
         }
     }
 
-    /// One page of a scan, rejected if continuing from it would never finish.
+    /// Returns one page of a scan. Throws if the page makes no progress, because the scan would then never finish.
     func checkedScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         let page = try scan(request)
         guard page.isLast || !page.entries.isEmpty else {
@@ -69,9 +69,9 @@ extension StorageBackend {
 /// A read that was handed to the reader pool. Confined to the core's thread.
 package final class Fetch {
     let read: BackendRead
-    /// Whether there is nothing left to wait for.
+    /// Whether the read has finished or was abandoned.
     package private(set) var isDone = false
-    /// `nil` before the read has finished, and after the response was evicted.
+    /// The result of the read; `nil` before the read has finished, and after the result was evicted.
     var response: BackendRead.Response?
 
     init(_ read: BackendRead) { self.read = read }

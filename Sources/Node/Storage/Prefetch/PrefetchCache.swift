@@ -5,17 +5,19 @@ import KVProtocols
 /// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
 /// next write removes the entry, whether or not its read has finished.
 struct PrefetchCache {
-    /// Long enough for the protocol's slowest retry to find its read, in milliseconds.
+    /// How long a completed read is kept, in milliseconds. This is long enough for the protocol's slowest retry to find
+    /// it.
     static let lifetime: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
-    /// Sorting a larger flush would block the event loop. Such flushes are rare enough to fetch their pages again.
+    /// The maximum number of flushed changes that are patched into a partition's pages. Sorting more would block the
+    /// event loop. Larger flushes are rare, so the pages are fetched again instead.
     private static let maximumPatchedChanges: Int = 8_192
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
-    /// Completed reads, oldest first. The first `evicted` have lost their response but are still listed, so that their
-    /// readers go to the backend instead of endlessly prefetching data that does not fit.
+    /// The completed reads, oldest first. The first `evicted` entries have lost their response. They stay listed so
+    /// that callers read the backend directly, instead of endlessly prefetching data that does not fit.
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evicted = 0
     private(set) var bytes = 0
@@ -89,7 +91,8 @@ struct PrefetchCache {
     /// Forgets all reads of the partition.
     mutating func wiped(_ partition: Int) { (lookups[partition], pages[partition]) = ([:], PrefetchedPages()) }
 
-    /// Call before the generation leaves the overlay.
+    /// Patches a flushed generation's changes into the prefetched pages. Must be called before the generation leaves
+    /// the overlay.
     mutating func flushed(_ generation: OverlayGeneration) {
         for partition in generation.touched where !pages[partition].isEmpty {
             guard generation.partitions[partition].entries.count <= Self.maximumPatchedChanges else {

@@ -2,9 +2,9 @@ import KVProtocols
 
 /// The prefetched scan pages of one partition, without values.
 ///
-/// A page shows the backend at some moment after it was requested. Unflushed writes are merged over it like over any
-/// backend page, and writes that have been flushed since are patched in. Discarding pages at each flush would be
-/// simpler, but a scan that takes longer than the flush interval would then never finish in a busy partition.
+/// A page shows the backend at some moment after the page was requested. Unflushed writes are merged over it, as for
+/// any backend page, and writes that have been flushed since the request are patched in. Discarding pages at each flush
+/// would be simpler, but in a busy partition, a scan that takes longer than the flush interval would then never finish.
 struct PrefetchedPages {
     typealias Changes = [(key: Key, entry: OverlayEntry)]
 
@@ -23,10 +23,10 @@ struct PrefetchedPages {
         var flushes: [Changes] = []
     }
 
-    /// How many pages that start earlier are examined for one that covers a request.
+    /// The maximum number of pages with an earlier start that are searched for a page that covers a request.
     private static let lookBack = 8
 
-    /// In ascending order of `after`.
+    /// The pages, in ascending order of `after`.
     private var pages: [Page] = []
 
     var isEmpty: Bool { pages.isEmpty }
@@ -40,6 +40,7 @@ struct PrefetchedPages {
         if let index { pages.remove(at: index) }
     }
 
+    /// Records flushed changes, to be patched into each page.
     /// - Parameter changes: in key order.
     mutating func flushed(_ changes: Changes) {
         for index in pages.indices { pages[index].flushes.append(changes) }

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// The core's access to backend records. While the backend is fast, every read runs inline. While it is slow, callers
-/// prefetch on the reader pool, wait for their misses, and then read from memory.
+/// The core's access to backend records. While the backend is fast, every read runs inline, on the core's thread. While
+/// the backend is slow, callers prefetch on the reader pool, wait for the reads that were not ready (the *misses*), and
+/// then read from memory.
 ///
 /// Prefetching affects timing only: a read that was not prefetched blocks and returns the same result. Confined to the
 /// core's thread.
@@ -17,12 +18,12 @@ package final class Prefetcher {
     private var now: UInt64 = 0
     private var checkedAt: UInt64 = 0
     private var isStarted = false
-    /// While a read hangs, reads run inline. The event loop then blocks, which peers and the watchdog detect; otherwise
-    /// the node would keep leading partitions that it cannot read.
+    /// Whether a read on the pool hangs. All reads then run inline, so that the event loop blocks, which peers and the
+    /// watchdog detect. Otherwise the node would keep leading partitions that it cannot read.
     private var isHung = false
-    /// Why the reader threads could not be started. All reads run inline then.
+    /// The error that kept the reader threads from starting. If it is set, all reads run inline.
     package private(set) var failure: StorageError?
-    /// While set, completed reads stay cached beyond their lifetime, within the limits of the cache.
+    /// Whether completed reads stay cached beyond their lifetime, within the limits of the cache.
     package var keepsReads: Bool = false
     /// The number of reads that the pool has completed.
     package private(set) var completedReads: UInt64 = 0
@@ -36,7 +37,7 @@ package final class Prefetcher {
         cache = PrefetchCache(partitions: partitions)
     }
 
-    /// Until this call, during recovery, all reads run inline.
+    /// Enables prefetching. Before this call, during recovery, all reads run inline.
     func enable(driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void) {
         self.clock = clock
         (lookups, scans, blockingReads) = (ReadLatency(), ReadLatency(), 0)
@@ -54,7 +55,8 @@ package final class Prefetcher {
     /// Whether new work for this lane should be rejected.
     package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.backlog(in: lane, now: now) != nil }
 
-    /// The reads that were not ready since the last call. Every caller that prefetches must take them.
+    /// Removes and returns the reads that were not ready since the last call. Every caller that prefetches must call
+    /// this.
     package func takeMisses() -> [Fetch] {
         defer { misses = [] }
         return misses
@@ -91,7 +93,7 @@ package final class Prefetcher {
         lookupTimes.record(nanoseconds)
     }
 
-    /// Always reads the backend.
+    /// Reads a page from the backend, bypassing the cache.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         if scans.isSlow { blockingReads += 1 }
         let began = clock.monotonicNanoseconds()
@@ -102,7 +104,8 @@ package final class Prefetcher {
 
     // MARK: Prefetching
 
-    /// Returns whether the caller may read now. The key must have no unflushed write.
+    /// Starts to fetch the key if necessary, and returns whether the caller may read it now. The key must have no
+    /// unflushed write.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         guard let fetch = cache.lookup(partition, key) else {
             return !begin(value ? .record(partition, key) : .version(partition, key), in: lane)
@@ -112,7 +115,7 @@ package final class Prefetcher {
         return fetch.isDone
     }
 
-    /// Returns `nil` while the page is being fetched, with at least `readAhead` entries.
+    /// Returns the page, or `nil` while it is being fetched. A fetch requests at least `readAhead` entries.
     func scanIfReady(_ request: ScanRequest, readAhead: Int) throws(StorageError) -> ScanStep? {
         switch cache.page(for: request) {
         case .ready(let page):
@@ -130,7 +133,7 @@ package final class Prefetcher {
         return try scan(request)
     }
 
-    /// Returns `false` if the read has to run inline.
+    /// Schedules a read on the pool. Returns `false` if the read has to run inline.
     private func begin(_ read: BackendRead, in lane: ReadLane) -> Bool {
         guard let pool, !isHung else { return false }
         do {

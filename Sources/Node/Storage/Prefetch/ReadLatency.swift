@@ -7,17 +7,18 @@ struct ReadLatency {
     private static let largestCredit = 500_000
     private static let slowDebt = 9_000_000
     private static let maximumDebt = 20_000_000
-    /// One scan this long is conclusive. Waiting for more samples would block the event loop long enough to cause an
-    /// election.
+    /// The duration at which a single scan proves that the backend is slow. Waiting for more samples would block the
+    /// event loop long enough to cause an election.
     private static let conclusiveScan: UInt64 = 250_000_000
 
     private var debt = 0
     private(set) var isSlow = false
 
-    /// A lookup may take a few times as long as handing it to another thread, plus the time to copy its value.
+    /// Records a lookup's duration. The allowance is a few times the cost of handing the lookup to another thread, plus
+    /// the time to copy its value.
     mutating func observeLookup(nanoseconds: UInt64, bytes: Int) { observe(nanoseconds, allowed: 60_000 + bytes) }
 
-    /// A scan may take long enough to open one cached file per entry.
+    /// Records a scan's duration. The allowance is enough to open one cached file per entry.
     mutating func observeScan(nanoseconds: UInt64, entries: Int) {
         if nanoseconds >= Self.conclusiveScan { debt = Self.maximumDebt }
         observe(nanoseconds, allowed: 300_000 + 15_000 * entries)

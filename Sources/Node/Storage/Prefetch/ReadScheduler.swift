@@ -6,13 +6,14 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     /// Lookups for an operation with so many keys that even a fast backend would block the event loop.
     case large
     case scan
-    /// Lookups for a client's request with many keys, which would otherwise delay all small ones.
+    /// Lookups for a client's request with many keys, which would otherwise delay all small requests.
     case manyKeys
 
     package static func client(keys: Int) -> ReadLane { keys > 128 ? .manyKeys : .client }
 
-    /// How many reads of the lane the pool may hold, which is also its share of a saturated disk. Replication gets
-    /// most: every client request causes a lookup on each follower, and followers that fall behind cause elections.
+    /// The maximum number of the lane's reads in the pool, which is also the lane's share of a saturated disk.
+    /// Replication gets the largest share, because every client request causes a lookup on each follower, and followers
+    /// that fall behind cause elections.
     fileprivate var window: Int {
         switch self {
         case .client, .manyKeys: 24
@@ -23,14 +24,15 @@ package enum ReadLane: Int, CaseIterable, Sendable {
         }
     }
 
-    /// After this many milliseconds in the pool a read counts as hung.
+    /// The time in the pool, in milliseconds, after which a read is considered hung.
     fileprivate var timeout: UInt64 { self == .scan ? 30_000 : 2_000 }
 }
 
 /// Feeds the reader pool from the lanes' queues. Times are in milliseconds.
 struct ReadScheduler {
     static let maximumQueued = 32_768
-    /// Reads that would wait longer than this would mostly finish after their requests have timed out.
+    /// The longest time that a read should be queued. Reads that wait longer would mostly finish after their requests
+    /// have timed out.
     static let maximumDelay: UInt64 = 2_000
 
     private var queues = ReadLane.allCases.map { _ in ArraySlice<(fetch: Fetch, since: UInt64)>() }
@@ -40,7 +42,7 @@ struct ReadScheduler {
 
     func queued(in lane: ReadLane) -> Int { queues[lane.rawValue].count }
 
-    /// The last queued read if the lane is too far behind to take more.
+    /// The lane's last queued read if the lane is too far behind to accept more reads; otherwise `nil`.
     func backlog(in lane: ReadLane, now: UInt64) -> Fetch? {
         guard let first = queues[lane.rawValue].first,
             queued(in: lane) >= Self.maximumQueued || now > first.since + Self.maximumDelay
@@ -63,7 +65,7 @@ struct ReadScheduler {
         return read.fetch
     }
 
-    /// Ends every wait without a response.
+    /// Marks all running and queued reads as done, without a response.
     mutating func abandonAll() {
         for read in running.values { read.fetch.finish(with: nil) }
         for read in queues.joined() { read.fetch.finish(with: nil) }

@@ -15,7 +15,8 @@ final class ReaderPool: Sendable {
         var completed: [Completion] = []
     }
 
-    /// The built-in backends serve 16 readers concurrently. This leaves one each for the event loop and the scrub.
+    /// The number of reader threads. The built-in backends serve 16 readers concurrently, so this leaves one each for
+    /// the event loop and the scrub.
     static let threadCount = 14
 
     private let backend: any StorageBackend
@@ -24,7 +25,7 @@ final class ReaderPool: Sendable {
     private let notify: @Sendable () -> Void
     private let state = Mutex(State())
     private let threads = Mutex<[WorkerThread]>([])
-    /// Wakes one thread per read, where a `Monitor` would wake them all.
+    /// Signalled once per read. A semaphore wakes one thread, whereas a `Monitor` would wake them all.
     private let work = DispatchSemaphore(value: 0)
 
     /// - Parameter notify: called on a reader thread when `takeCompleted` has something to return.
@@ -39,7 +40,7 @@ final class ReaderPool: Sendable {
     /// The number of reads that no thread has taken yet.
     var queued: Int { state.locked { $0.queue.count } }
 
-    /// Starts the threads that are missing.
+    /// Starts the threads that are not running yet.
     func start() throws(StorageError) {
         while driver == .threads, threads.locked({ $0.count }) < Self.threadCount {
             let thread = try WorkerThread("kv-reader") { [self] in

@@ -1,13 +1,13 @@
 import KVProtocols
 
-/// A startup check that the backend still returns every record that it was given.
+/// A startup check that the backend still returns every record that was stored in it.
 ///
 /// Backends with their own page format rarely checksum their pages. A flipped bit in a page can hide a record, or
-/// expose an older one in its place, and no record checksum detects that. The digests do, because they are written in
-/// the same batches as the records.
+/// expose an older record in its place, and no record checksum detects that. The digests do detect it, because they are
+/// written in the same batches as the records.
 struct BackendCheck {
-    /// Above this many records, only the scrub compares them, at its own pace. Reading them all would delay startup by
-    /// seconds.
+    /// The maximum number of records to check at startup. With more records, only the scrub compares them, at its own
+    /// pace, because reading them all would delay startup by seconds.
     static let maximumRecords: UInt64 = 1 << 20
 
     private let backend: any StorageBackend
@@ -15,10 +15,11 @@ struct BackendCheck {
     /// The number of records; `nil` if the backend only estimates it.
     private let count: UInt64?
 
+    /// Creates the check, if the backend supports it.
     /// - Parameter seed: the hash key with which the stored digests were computed.
     /// - Returns: `nil` for a backend without atomic batches, which stores each record separately and may legitimately
-    ///   differ from the digest after a crash. Also `nil` for one that lists or counts its records slowly, or has too
-    ///   many.
+    ///   differ from the digest after a crash. Also `nil` for a backend that lists or counts its records slowly, or has
+    ///   too many records.
     init?(_ backend: any StorageBackend, seed: UInt64) throws(StorageError) {
         let capabilities = backend.capabilities
         guard capabilities.atomicBatches, capabilities.durable, capabilities.orderedScan else { return nil }
@@ -29,19 +30,20 @@ struct BackendCheck {
         self.seed = seed
     }
 
-    /// The partitions whose records do not match their digests. O(keys).
-    /// - Parameter digests: one for each partition; `nil` where there is none to compare with.
-    /// - Throws: `.damaged` if the backend has records that it does not list, or lists some out of order. It then
-    ///   cannot find all its records, and may misplace new ones too.
+    /// Returns the partitions whose records do not match their digests. O(keys).
+    /// - Parameter digests: the digest of each partition; `nil` for a partition that has no digest to compare with.
+    /// - Throws: `.damaged` if the backend has records that it does not list, or lists records out of order. Such a
+    ///   backend cannot find all its records, and may misplace new ones too.
     func changed(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
         var changed: Set<Int> = []
         var listed: UInt64 = 0
         var isComplete = true
-        // An estimate can be far too low. The scrub compares the partitions that remain.
+        // An estimated count can be far too low, so stop at the limit. The scrub compares the remaining partitions.
         for (partition, digest) in digests.enumerated() where count != nil || listed <= BackendCheck.maximumRecords {
             var isReadable = true
             let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
-            // Reads that need the unreadable part fail too, and this may be the last copy of the rest.
+            // Tolerate an unreadable partition. Reads that need the unreadable part fail too, and this may be the last
+            // copy of the remaining records.
             guard isReadable else {
                 isComplete = false
                 continue
@@ -53,7 +55,7 @@ struct BackendCheck {
         return changed
     }
 
-    /// - Returns: the digest of the partition's records; `nil` if any of them lacks a version.
+    /// Scans a partition, and returns the digest of its records; `nil` if any record lacks a version.
     private func list(
         _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
     ) throws(StorageError) -> PartitionDigest? {

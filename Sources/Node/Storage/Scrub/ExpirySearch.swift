@@ -1,17 +1,18 @@
 import KVProtocols
 
-/// Finds expired values that are no longer read, and would otherwise occupy their space forever. It only reports them;
-/// the leader replaces them with tombstones, as it would for a read.
+/// Finds expired values that no client reads, which would otherwise occupy their space forever. The search only reports
+/// them; the leader replaces them with tombstones, as it would for a read.
 ///
-/// It reads headers, not values, and only in partitions where a value may have expired: all of them once after startup,
-/// and then those whose earliest expiry has passed. It pauses much longer than it works, however slow the backend is.
+/// The search reads headers, not values, and only in partitions where a value may have expired: all partitions once
+/// after startup, and then those whose earliest expiry has passed. It pauses much longer than it works, however slow
+/// the backend is.
 ///
 /// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and `rest`;
 /// `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
-        /// For each partition, in milliseconds since 1970: no value expires before this time.
+        /// For each partition, the earliest time at which a value may expire, in milliseconds since 1970.
         var dueAt: [UInt64]
     }
 
@@ -34,7 +35,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private var earliest: UInt64 = .max
     /// Milliseconds until the next step.
     private var rest = shortestRest
-    /// `nil` if the caller runs the steps.
+    /// The search's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(
@@ -62,7 +63,8 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     func step() -> WorkerStep {
         guard let count = monitor.look({ $0.isStopping ? nil : $0.dueAt.count }) else { return .ended }
         if after == nil {
-            // Partitions marked from here on are searched in the next round, whether or not this one sees the values.
+            // A partition that is marked from now on is searched in the next round, whether or not this round sees its
+            // new values.
             let now: UInt64 = clock.wallMilliseconds()
             let isDue: Bool = monitor.look { state in
                 guard state.dueAt[partition] <= now else { return false }

@@ -2,11 +2,13 @@
 public struct ScrubMetrics: Hashable, Sendable {
     /// The number of records read and verified, tombstones included.
     public var records: UInt64 = 0
-    /// The size of their keys and values.
+    /// The total size of the keys and values of those records.
     public var bytes: UInt64 = 0
-    /// The number of records that failed verification twice; one that is not repaired counts again in the next pass.
+    /// The number of records that failed verification twice. A record that is not repaired is counted again in the next
+    /// pass.
     public var corrupt: UInt64 = 0
-    /// The number of partitions with a part in which not even the keys can be read. Counted again in every pass.
+    /// The number of partitions that have a part in which not even the keys can be read. They are counted again in
+    /// every pass.
     public var unreadable: UInt64 = 0
     /// The number of completed passes over the whole backend.
     public var passes: UInt64 = 0

@@ -2,8 +2,8 @@ import KVProtocols
 
 /// Runs a node's `Scrubber` on a dedicated thread, separate from the flusher's.
 ///
-/// Its priority is kept low by its rate limit, not by the operating system's scheduler: a thread that seldom gets a CPU
-/// would hold the backend's locks while it waits for one.
+/// The scrub is kept in the background by its rate limit, not by a low thread priority, because a thread that seldom
+/// gets a CPU would hold the backend's locks while it waits for a CPU.
 ///
 /// `@unchecked Sendable`: only the thread that runs the steps touches `scrubber`, `delay` and `hasEnded`; `thread` is
 /// set before `init` returns; all other mutable state is behind the monitor.
@@ -20,7 +20,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     /// How long until the next step, in milliseconds.
     private var delay: UInt64 = 0
     private var hasEnded = false
-    /// `nil` if the caller runs the steps.
+    /// The scrub's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
     init(

@@ -8,7 +8,7 @@ import KVProtocols
 /// may do while the flusher applies batches.
 struct Scrubber {
     struct Limits: Sendable {
-        /// Must be greater than 0.
+        /// The rate limit. Must be greater than 0.
         var bytesPerSecond: Int
         /// The minimum time from the beginning of one pass to the next, in milliseconds.
         var passMilliseconds: UInt64
@@ -22,8 +22,8 @@ struct Scrubber {
         case ended
     }
 
-    /// The cost of reading one record, in addition to its size: about as many bytes as a disk could have read in that
-    /// time. It limits the records per second.
+    /// The fixed cost of reading one record, which is added to its size. It is about the number of bytes that a disk
+    /// could have read in the same time, and it limits the records per second.
     static let recordCost = 8 << 10
     private static let largestPage = 64
     private static let retryMilliseconds: UInt64 = 1_000
@@ -38,8 +38,8 @@ struct Scrubber {
     private var after: Key?
     /// The partition's stored digest, read before its first page.
     private var stored: [UInt8]?
-    /// The digest of the records read so far in the partition; `nil` when it can't be compared, also before the first
-    /// page.
+    /// The digest of the records read so far in the partition; `nil` before the first page, and if the digest can't be
+    /// compared.
     private var digest: PartitionDigest?
     private var hasBegun = false
     /// The number of entries to read one by one, because the page that contains them could not be read.
@@ -56,7 +56,7 @@ struct Scrubber {
     ///   - first: the partition at which the first pass begins. A node picks it at random, so that frequent restarts do
     ///     not always leave out the same partition.
     ///   - seed: the key of the digests' hash.
-    ///   - isFlushing: whether the backend may have records without their updated digest, or the other way round.
+    ///   - isFlushing: whether the backend may have new records without their updated digest, or vice versa.
     init(
         _ backend: any StorageBackend, partitions: Int, first: Int, seed: UInt64, limits: Limits,
         isFlushing: @escaping @Sendable () -> Bool, report: @escaping @Sendable (StorageEvent) -> Void
@@ -109,7 +109,7 @@ struct Scrubber {
         min(max(limits.bytesPerSecond / 8 / meanCost, 1), Scrubber.largestPage)
     }
 
-    /// Returns the number of bytes read.
+    /// Reads and verifies the next page. Returns its cost in bytes.
     /// - Throws: `.poisoned`, `.closed`, or a temporary error.
     private mutating func readPage(now: UInt64) throws(StorageError) -> Int {
         let limit = pageLimit
@@ -138,7 +138,8 @@ struct Scrubber {
         return cost
     }
 
-    /// A corrupt inner page of a tree can hide keys from lookups and prefix listings, while a full scan is complete.
+    /// Checks that a lookup finds each key of the page. A corrupt inner page of a tree can hide keys from lookups and
+    /// prefix listings, even though a full scan returns them.
     private mutating func checkLookups(of page: ScanPage) throws(StorageError) {
         for entry in page.entries where entry.record?.isIntact(for: entry.key) == true {
             do throws(StorageError) {
@@ -153,7 +154,7 @@ struct Scrubber {
         }
     }
 
-    /// Finds the next key without reading its value, then the record.
+    /// Finds the next key without reading its value, and then reads its record.
     private mutating func readSingle(now: UInt64) throws(StorageError) -> Int {
         let page: ScanPage
         do throws(StorageError) {
@@ -177,8 +178,8 @@ struct Scrubber {
         return cost
     }
 
-    /// Reads a single record. One that failed as part of a page may have been replaced or purged since. One that also
-    /// fails here is corrupt.
+    /// Reads a single record. A record that failed as part of a page may have been replaced or purged since, so it is
+    /// reported as corrupt only if this read fails too.
     private mutating func verify(_ key: Key) throws(StorageError) -> Record? {
         do throws(StorageError) {
             return try backend.read(id, key)
@@ -218,7 +219,8 @@ struct Scrubber {
         stored = try storedDigest()
     }
 
-    /// An unreadable digest is recomputed when the data directory is opened.
+    /// Reads the partition's stored digest. An unreadable digest is not reported as corrupt, because it is recomputed
+    /// when the data directory is opened.
     private mutating func storedDigest() throws(StorageError) -> [UInt8]? {
         do throws(StorageError) {
             return try backend.metadata(.partition(id), StorageCheckpoint.digestName)
@@ -229,9 +231,9 @@ struct Scrubber {
         }
     }
 
-    /// Compares the stored digest with the records. If it was the same before and after they were read, it must be
-    /// their sum, unless some are missing or have reappeared. A flush that begins from here on can't affect the records
-    /// already read.
+    /// Compares the stored digest with the records. If the stored digest was the same before and after the records were
+    /// read, it must equal their sum, unless records are missing or have reappeared. A flush that begins from now on
+    /// can't affect the records already read.
     private mutating func compareDigests() throws(StorageError) {
         guard digest != nil, !isFlushing() else { return report(.unverified(id)) }
         let now = try storedDigest()

@@ -2,8 +2,8 @@ public import KVProtocols
 import Synchronization
 
 /// Disk space that a data directory reserves, so that on a full disk a node can still start and store deletes, which
-/// free space. It consists of filler files in `.kv/ballast`. They are removed when needed, a few at a time, and
-/// recreated when the disk has twice their size free.
+/// free space. The ballast consists of filler files in `.kv/ballast`. They are removed when needed, a few at a time,
+/// and recreated when the free space is at least twice their total size.
 ///
 /// The size is 8 MiB, in 32 files because inodes can run out too. On disks below 128 MiB it is a sixteenth of the disk,
 /// but at least 1 MiB.
@@ -18,7 +18,7 @@ public final class Ballast: Sendable {
         /// The full size of the ballast.
         let ballastBytes: Int
 
-        /// Whether inodes, and not bytes, keep the ballast from being restored.
+        /// Whether a shortage of inodes, and not of bytes, keeps the ballast from being restored.
         var hasFewFiles: Bool { freeFiles < 64 && freeBytes >= 2 * ballastBytes }
     }
 
@@ -44,31 +44,31 @@ public final class Ballast: Sendable {
         path = "\(directory)/.kv/ballast"
     }
 
-    /// Whether part of the reserve has been used and the disk does not yet have enough space again. This persists
-    /// across restarts. While it is set, writes that only add data should be rejected.
+    /// Whether part of the ballast has been used and the disk does not yet have enough free space again. This state
+    /// persists across restarts. While it is set, writes that only add data should be rejected.
     public var isShort: Bool { short.load(ordering: .relaxed) }
 
-    /// Whether half of the reserve was used up, so that the rest is for deletes.
+    /// Whether half of the ballast has been used, so that the rest is reserved for deletes.
     public var isHalved: Bool { halved.load(ordering: .relaxed) }
 
-    /// How much of the reserve was freed and has not been restored.
+    /// The size of the ballast files that were removed and have not been restored.
     var usedBytes: Int { missingPieces.load(ordering: .relaxed) * pieceBytes }
 
-    /// The size of the files that exist.
+    /// The size of the ballast files that exist.
     var presentBytes: Int { presentPieces.load(ordering: .relaxed) * pieceBytes }
 
     /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
     ///
-    /// Accepted writes cannot be withdrawn. If the disk filled up under a long queue of them, they would use all of the
-    /// ballast, and leave nothing for deletes and elections. The limit therefore shrinks with the free space.
+    /// Accepted writes cannot be withdrawn. If the disk filled up while many of them were queued, they would use all of
+    /// the ballast, and leave nothing for deletes and elections. The limit therefore shrinks with the free space.
     var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
 
-    /// The same for the number of records, if each needs an inode.
+    /// Like `maximumUnflushedBytes`, but limits the number of records, for a backend that needs an inode for each.
     var maximumUnflushedFiles: Int { unflushedFileLimit.load(ordering: .relaxed) }
 
     var space: Measurement? { measured.locked { $0 } }
 
-    /// Keeps the previous result if the disk reports nothing.
+    /// Measures the disk's free space. Keeps the previous result if the disk reports nothing.
     func measureFreeSpace() {
         if let diskSpace = try? disk.space(in: directory), diskSpace.total > 0 || diskSpace.bytes > 0 {
             note(diskSpace)
@@ -85,8 +85,8 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// Frees some of the reserved space.
-    /// - Parameter keepsHalf: set for writes that only consume space, so that the other half is left for deletes.
+    /// Frees some of the reserved space, by removing a few ballast files.
+    /// - Parameter keepsHalf: set for writes that only consume space, so that half of the ballast is left for deletes.
     /// - Returns: whether any space was freed, so that a retry may succeed.
     func give(keepingHalf keepsHalf: Bool = false) -> Bool {
         fileMutex.locked { _ in
@@ -113,7 +113,8 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// Repeats `body` while the disk is full and there is reserved space to free.
+    /// Runs `body`. If it fails because the disk is full, frees some ballast and retries, for as long as there is
+    /// ballast to free.
     public func relieving<Result>(
         keepingHalf keepsHalf: Bool = false, _ body: () throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
@@ -126,9 +127,9 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// Creates the missing files if the disk has twice the ballast's size free. Writes up to 8 MiB.
-    /// - Parameter reusable: the free bytes inside the backend's files. Twice the size of the reserve also ends the
-    ///   shortage, because a backend whose files never shrink returns no space to the disk.
+    /// Creates the missing files if the free space is at least twice the ballast's size. Writes up to 8 MiB.
+    /// - Parameter reusable: the free bytes inside the backend's files. If they are at least twice the ballast's size,
+    ///   the shortage also ends, because a backend whose files never shrink returns no space to the disk.
     public func fill(reusable: UInt64 = 0) {
         fileMutex.locked { _ in
             do throws(StorageError) {
@@ -151,8 +152,8 @@ public final class Ballast: Sendable {
         halved.store(false, ordering: .relaxed)
     }
 
-    /// Must be called when the data directory is opened, to detect a reserve that an earlier process used and could not
-    /// restore.
+    /// Detects ballast that an earlier process used and could not restore. Must be called when the data directory is
+    /// opened.
     func resume() {
         do throws(StorageError) {
             guard try disk.names(in: directory).contains("ballast") else { return }
@@ -176,7 +177,7 @@ public final class Ballast: Sendable {
         Reserves.ballastFiles(volume: diskSpace.total, unit: pieceBytes)
     }
 
-    /// - Returns: whether all files exist.
+    /// Creates the missing files if there is enough space. Returns whether all files exist.
     private func makePieces(_ count: Int, _ diskSpace: DiskSpace) throws(StorageError) -> Bool {
         let wanted = (0..<count).map { "piece-\($0 + 10)" }
         let there = Set(try pieces())
@@ -207,8 +208,8 @@ public final class Ballast: Sendable {
         return true
     }
 
-    /// Writes noise, because some file systems reserve nothing for a file that was never written, and some compress
-    /// regular content. Nothing is synced, because missing files are recreated after a crash.
+    /// Fills the files with random bytes, because some file systems reserve nothing for a file that was never written,
+    /// and some compress repetitive content. Nothing is synced, because missing files are recreated after a crash.
     private func write(_ names: [String]) throws(StorageError) {
         let noise = noise()
         for name in names {

@@ -4,41 +4,44 @@ import KVProtocols
 package struct Reserves: Hashable, Sendable {
     /// The size of a ballast file. The other thresholds are multiples of it, so a simulation can scale them all.
     package static let standardUnit = 256 << 10
-    /// The journal's reserve has space for this many values: three that transactions store twice, and one for deletes.
+    /// The number of values that fit in the journal's reserve: three values that transactions store twice, and the
+    /// space of one value for deletes.
     private static let valuesPerReserve = 8
 
-    /// The journal's reserve for the configured limits, and for the largest writes that peers or a restore can bring.
+    /// The size of the journal's reserve for the configured limits. `largestJournal` is the size for the largest writes
+    /// that peers or a restore can bring.
     package var journal: Int
     package var largestJournal: Int
 
     /// - Parameters:
-    ///   - valueBytes: the longest value.
-    ///   - transactionBytes: the most bytes that one transaction record lists.
+    ///   - valueBytes: the maximum size of a value.
+    ///   - transactionBytes: the maximum size of the writes that one transaction record lists.
     package init(valueBytes: Int, transactionBytes: Int) {
         let share = Self.valuesPerReserve
         let needed = max(share * valueBytes, 2 * transactionBytes * share / (share - 1))
-        // Whole mebibytes.
+        // Round up to whole mebibytes.
         journal = (needed + 0xF_FFFF) & ~0xF_FFFF
         largestJournal = max(journal, share * ValueLimits.standard.redis)
     }
 
-    /// The reserves for any Redis command.
+    /// The reserves that are large enough for any Redis command.
     package static let largest = Reserves(valueBytes: ValueLimits.standard.redis, transactionBytes: 0)
 
-    /// The lengths that the journal's reserve can have on a volume, of which it takes at most a quarter.
-    /// - Parameter volume: 0 if unknown.
+    /// The lengths that the journal's reserve can have on a volume. It takes at most a quarter of the volume.
+    /// - Parameter volume: the size of the volume; 0 if unknown.
     func journalLengths(volume: UInt64) -> ClosedRange<Int> {
         let limit = volume > 0 ? Int(clamping: volume / 4) : .max
         return min(journal, limit)...min(largestJournal, limit)
     }
 
-    /// The free space below which a node rejects values. The default takes at most an eighth of the volume.
-    /// - Parameter volume: 0 if unknown.
+    /// The disk reserve: the free space below which a node rejects values. The default reserve takes at most an eighth
+    /// of the volume.
+    /// - Parameter volume: the size of the volume; 0 if unknown.
     static func disk(configured: Int, volume: UInt64) -> UInt64 {
         let bytes = UInt64(max(0, configured))
         return configured == DiskReserve.standardBytes && volume > 0 ? min(bytes, volume / 8) : bytes
     }
 
-    /// The number of ballast files: a sixteenth of the volume, from 4 to 32.
+    /// The number of ballast files: as many as fill a sixteenth of the volume, but at least 4 and at most 32.
     static func ballastFiles(volume: UInt64, unit: Int) -> Int { min(max(Int(clamping: volume / 16) / unit, 4), 32) }
 }

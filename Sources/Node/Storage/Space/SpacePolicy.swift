@@ -1,8 +1,9 @@
-/// Decides which writes a node has space for. It is a snapshot of the node's disk and write buffer.
+/// Decides which writes a node has space for, from a snapshot of the state of the node's disk and write buffer.
 ///
 /// The rules that users rely on:
-/// - While the journal works, a full disk accepts deletes. It accepts removals while half of its reserve is unused.
-/// - A write is rejected as `full` only if a disk lacks space. If a flush is merely late, it waits.
+/// - While the journal works, a full disk accepts deletes. It accepts removals while half of the journal's reserve is
+///   unused.
+/// - A write is rejected as `full` only if a disk lacks space. If a flush is merely late, the write waits.
 /// - A follower stores every write that a leader in the same state accepts.
 package struct SpacePolicy: Hashable, Sendable {
     package enum Disk: CaseIterable, Sendable {
@@ -29,11 +30,11 @@ package struct SpacePolicy: Hashable, Sendable {
         }
 
         package var kind: Kind
-        /// The space that it takes in the journal.
+        /// The size of the write in the journal.
         package var bytes: Int
-        /// Whether so many peers would drop it for lack of space that it cannot reach a write quorum.
+        /// Whether so many peers would drop the write for lack of space that it cannot reach a write quorum.
         package var isBlockedByPeers = false
-        /// Whether its partition may still add this much to a write buffer that is over its limit.
+        /// Whether the write's partition may still add this much to a write buffer that is over its limit.
         package var fitsAllowance = true
 
         package init(_ kind: Kind, bytes: Int) {
@@ -44,7 +45,7 @@ package struct SpacePolicy: Hashable, Sendable {
 
     package enum Decision: Hashable, Sendable {
         case accept
-        /// To be decided again after a flush.
+        /// The write must wait, and is decided again after a flush.
         case delay
         case full
         case overloaded
@@ -56,11 +57,12 @@ package struct SpacePolicy: Hashable, Sendable {
     package var buffer = Level.below
     /// The unflushed writes, compared with the share of the free space and inodes that they may use.
     package var backlog = Level.below
-    /// Whether the backend accepts nothing at the moment.
+    /// Whether the backend currently accepts no writes.
     package var isFlushBlocked = false
     /// Whether half of the ballast is used up, so that the rest is for deletes.
     package var takesDeletesOnly = false
-    /// `nil` if the disk does not report its size, or if the write is too small for that to matter.
+    /// The disk's free space; `nil` if the disk does not report its size, or if the write is too small for the free
+    /// space to matter.
     package var space: FreeSpace?
 
     /// Whether a leader may propose the write.
@@ -72,7 +74,8 @@ package struct SpacePolicy: Hashable, Sendable {
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
-        // Only this write can free the space that the write buffer needs for its flush. The journal's space bounds it.
+        // Ignore the write buffer's limit, because only such writes can free the space that its flush needs. The
+        // journal's space still bounds them.
         if disk == .low { return .accept }
         if buffer == .farOver { return .overloaded }
         if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
@@ -81,8 +84,8 @@ package struct SpacePolicy: Hashable, Sendable {
         return write.kind == .notes || space?.admits(write.bytes) != false ? .accept : .full
     }
 
-    /// Whether a follower may store records. It drops them otherwise, and the leader sends them again.
-    /// - Parameter bytes: the size of their values, apart from `ReclaimNote`s.
+    /// Whether a follower may store records. If not, it drops them, and the leader resends them.
+    /// - Parameter bytes: the size of their values, excluding `ReclaimNote`s.
     package func decide(asFollower bytes: Int) -> Decision {
         if disk == .corrupt { return .corrupt }
         if buffer == .farOver, disk != .low || bytes > 0 { return .overloaded }
@@ -98,8 +101,8 @@ package struct SpacePolicy: Hashable, Sendable {
         (disk == .low || disk == .blocked) && buffer == .below && bytes <= space?.journalBytesForValues ?? 0
     }
 
-    /// Whether a full node has space for a removal. The other half of the reserve is for those that other leaders have
-    /// begun: a removal that followers drop would block the deletes of its partition.
+    /// Whether a full node has space for a removal. Half of the reserve is kept for the removals that other leaders
+    /// have begun, because a removal that followers drop would block the deletes of its partition.
     package func takesRemovals(_ bytes: Int) -> Bool {
         guard disk == .low, let space else { return false }
         return mayUseReserve(bytes: bytes + max(space.reserveCapacity, space.ballast) / 2)
